@@ -12,8 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -57,7 +57,7 @@ func (d *deriver) methodDrift(m *method, logins []*login) []finding.Finding {
 				}
 			}
 		}
-		limit, standard := m.standardRule(rule)
+		limit, standard := m.standardRule(m.withoutLimit(rule))
 		if !standard {
 			all = append(all, d.ruleDrift(m, rule, who, reached))
 			continue
@@ -65,9 +65,7 @@ func (d *deriver) methodDrift(m *method, logins []*login) []finding.Finding {
 		if narrow := m.narrowerRule(rule); narrow != nil {
 			all = append(all, m.wideRuleDrift(rule, narrow))
 		}
-		if rule.BindName == ecsstatus.CrossNamespacePolicy {
-			all = append(all, m.catalogRuleDrift(rule)...)
-		}
+		all = append(all, m.furtherRuleDrift(rule)...)
 		for _, ns := range d.Namespaces {
 			for _, l := range d.stored[ns.Scope()] {
 				named := l.kind == rule.BindType && strings.EqualFold(l.name, rule.BindName)
@@ -112,6 +110,9 @@ func (d *deriver) ruleDrift(m *method, rule *authmethod.BindingRule, who []strin
 	isWider := func(r *authmethod.BindingRule) bool { return m.narrowerRule(r) == rule }
 	if code == finding.DriftRuleAdded && slices.ContainsFunc(m.rules, isWider) {
 		drift.Command = "" // Another finding deletes the wide rule, and logins need one of the two.
+	}
+	if code == finding.DriftRuleSelector && setuprecord.Narrows(rule.Selector, selector) {
+		drift.Command = "" // It would admit those whom an admin has excluded.
 	}
 	return drift
 }

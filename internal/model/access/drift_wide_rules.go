@@ -1,12 +1,12 @@
 package access
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 )
 
 // This file finds the rules of setup that defeat an admin's narrower rule. A login succeeds if any rule matches.
@@ -54,26 +54,37 @@ func (m *method) wideRuleDrift(wide, narrow *authmethod.BindingRule) finding.Fin
 	return newDrift(finding.DriftRuleWide, subject(wide.Scope, "binding-rule/"+wide.ID, narrow.BindName, narrow.Selector), values)
 }
 
-// catalogRuleDrift reports the rule of setup for cross-namespace-read if all rules for services have a selector.
-func (m *method) catalogRuleDrift(catalog *authmethod.BindingRule) []finding.Finding {
+// admitted returns the selector for the logins that get a service, "" for all.
+func (m *method) admitted() string {
 	var selectors []string
 	for _, r := range m.rules {
-		if kind, _ := boundBy(r); kind != authmethod.BindService {
-			continue
+		if kind, _ := boundBy(r); kind == authmethod.BindService {
+			selectors = append(selectors, r.Selector)
 		}
-		if r.Selector == "" {
-			return nil
-		}
-		selectors = append(selectors, "("+r.Selector+")")
 	}
-	if len(selectors) == 0 {
+	return setuprecord.AnyOf(selectors)
+}
+
+// withoutLimit returns a rule without the selectors for services, which setup adds to its further rules.
+func (m *method) withoutLimit(rule *authmethod.BindingRule) *authmethod.BindingRule {
+	plain := *rule
+	plain.Selector = strings.TrimSuffix(rule.Selector, " and ("+m.admitted()+")")
+	return &plain
+}
+
+// furtherRuleDrift reports a rule of setup for gateways or for cross-namespace-read that admits logins which get no service.
+func (m *method) furtherRuleDrift(rule *authmethod.BindingRule) []finding.Finding {
+	admitted := m.admitted()
+	limited := setuprecord.Limit(rule.Selector, admitted)
+	if purposeOf(m.Method) != forServices || rule.BindType == authmethod.BindService || limited == rule.Selector {
 		return nil
 	}
-
-	slices.Sort(selectors)
-	admitted := strings.Join(selectors, " or ")
-	values := finding.Values{
-		"method": m, "id": catalog.ID, "admitted": admitted, "selector": fmt.Sprintf("%s and (%s)", catalog.Selector, admitted),
+	code := finding.DriftRuleWideGateway
+	values := finding.Values{"method": m, "id": rule.ID, "admitted": admitted, "selector": limited}
+	if rule.BindName == ecsstatus.CrossNamespacePolicy {
+		code = finding.DriftRuleWideReads
+	} else {
+		values["role"] = rule.BindName
 	}
-	return []finding.Finding{newDrift(finding.DriftRuleWideReads, subject(catalog.Scope, "binding-rule/"+catalog.ID, admitted), values)}
+	return []finding.Finding{newDrift(code, subject(rule.Scope, "binding-rule/"+rule.ID, admitted), values)}
 }

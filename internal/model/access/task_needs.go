@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -183,6 +184,11 @@ func (f fixed) fill(services []service) (filled []service) {
 
 // gatewayOf returns the kind of gateway that a selector requires, or "".
 func gatewayOf(selector string) string {
+	for _, kind := range []string{meshGateway, terminatingGateway} {
+		if setuprecord.Narrows(selector, isGateway(kind)) {
+			return kind
+		}
+	}
 	for _, value := range fixedBy(Condition{Selector: selector}) {
 		if value == meshGateway || value == terminatingGateway {
 			return value

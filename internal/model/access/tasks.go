@@ -83,6 +83,7 @@ func (q *taskQuery) checkRules() {
 		}
 		for _, rule := range m.rules {
 			q.reportRule(m, rule)
+			q.reportChosenNode(m, rule)
 		}
 	}
 }
@@ -98,6 +99,30 @@ func (q *taskQuery) reportRule(m *method, rule *authmethod.BindingRule) {
 	if !found.isEmpty() {
 		who := fmt.Sprint(rule.Selector, slices.Sorted(slices.Values(m.BoundIAMPrincipalARNs)), m.TaskRoles)
 		q.findings = append(q.findings, found.finding(code, rule.ID, finding.Values{"method": m.String()}, who))
+	}
+}
+
+// reportChosenNode reports the single roles to which a rule gives the node with their session's name. ECS names a session by its task,
+// but any other caller chooses the name. So only a role of a running task is left to the line assume-role.
+func (q *taskQuery) reportChosenNode(m *method, rule *authmethod.BindingRule) {
+	var roles []string
+	for _, l := range q.all {
+		who := l.principal.who
+		if _, isRole := taskrole.ParseRole(who); l.method != m || !isRole || strings.Contains(who, "*") {
+			continue
+		}
+		getsNode := slices.ContainsFunc(l.grants, func(g grant) bool {
+			isNode := g.link.kind == authmethod.BindNode || g.link.name == "builtin/node"
+			return g.rule == rule && isNode && strings.Contains(g.link.name+g.link.variable, unknown("session_name"))
+		})
+		if getsNode && !slices.ContainsFunc(q.Tasks, func(t taskrole.RunningTask) bool { return roleKey(t.Role) == roleKey(who) }) {
+			roles = union(roles, []string{who})
+		}
+	}
+	if len(roles) > 0 {
+		f := finding.New(finding.RoleChoosesNode, finding.Subject{Name: rule.ID}, finding.Values{"method": m.String(), "roles": list(roles)})
+		f.Key = fmt.Sprint(rule.Selector, m.BoundIAMPrincipalARNs, m.TaskRoles)
+		q.findings = append(q.findings, f)
 	}
 }
 

@@ -22,7 +22,7 @@ var (
 		What: "{count} of {all} proxies of {name} get no configuration and deny all calls, " +
 			"because the auth method of their tokens was deleted",
 		Remedy: "create the auth method and its binding rules again: with 'lictor setup', or 'lictor setup -repair' for a controller's. " +
-			"Neither restores your selectors: see docs/ecs/controller.md#undo-a-removal. Running tasks then log in by themselves",
+			"See docs/ecs/controller.md#undo-a-removal. Running tasks then log in by themselves",
 		Command: "consul acl auth-method list",
 	})
 	ProxyTokenInvalid = define(Definition{

@@ -141,6 +141,13 @@ var (
 		What:   "this binding rule of {method} would give a task {permissions}",
 		Remedy: "remove that from what the binding rules or the namespace's defaults grant to tasks",
 	})
+	RoleChoosesNode = defineReview(Definition{
+		Code: "role-chooses-node", Severity: Error,
+		What: "this binding rule of {method} gives node:write on the name of the session, which a caller outside ECS chooses, " +
+			"to roles without a running task: {roles}",
+		Remedy: "set client_agent_roles in the file of lictor setup to the roles whose tasks run a client agent, or to [], and apply it; " +
+			"accept this if only ECS can assume the remaining roles",
+	})
 	BindingRuleGrantsAllNodes = defineReview(Definition{
 		Code: "binding-rule-grants-all-nodes", Severity: Error,
 		What: "this binding rule of {method} would give a task {permissions}",
@@ -239,7 +246,7 @@ var (
 		Code: "drift-rule-replaced", Severity: Error,
 		What: "a binding rule of {method} gives {bound} to every login{selection} (principals: {principals}){permissions}",
 		Remedy: "logins may depend on it, since the rule of setup is missing: " +
-			"restore that one with lictor setup before you delete this one",
+			"accept it, or change it back with consul acl binding-rule update",
 	})
 	DriftRuleAdded = defineReview(Definition{
 		Code: "drift-rule-added", Severity: Error,
@@ -260,8 +267,14 @@ var (
 		Code: "drift-rule-wide-reads", Severity: Error,
 		What: "{method} gives a service only to logins with {admitted}, but all other tagged roles still log in and read the catalog, " +
 			"by the binding rule for cross-namespace-read",
-		Remedy: "give that rule the same restriction, and accept the finding about its new selector. " +
+		Remedy: "give that rule the same restriction. " +
 			"If tasks get their service from a role or policy of another rule, add that rule's selector, or they lose these reads",
+		Command: "consul acl binding-rule update -id {id} -selector {selector} -partition {partition} -namespace {namespace}",
+	})
+	DriftRuleWideGateway = defineReview(Definition{
+		Code: "drift-rule-wide-gateway", Severity: Error,
+		What:    "{method} gives a service only to logins with {admitted}, but all other roles with a gateway's tag still get the role {role}",
+		Remedy:  "give that rule the same restriction",
 		Command: "consul acl binding-rule update -id {id} -selector {selector} -partition {partition} -namespace {namespace}",
 	})
 	DriftPolicy = defineReview(Definition{

@@ -50,6 +50,13 @@ const (
 	NotStrict     Kind = "not-strict"
 )
 
+// The kinds that grant nothing. Name is that of an auth method.
+const (
+	FormerPath   Kind = "former-path"   // Value is a path that the method may trust, and that is removed unless it becomes a Path.
+	EditedRule   Kind = "edited-rule"   // Value is the JSON of a binding rule that was last in the place of a MainRule or a Rule.
+	MethodLimits Kind = "method-limits" // Value is the JSON of the settings that last restricted the method.
+)
+
 // Started marks an owner whose grants are recorded. Name is its command. Value is Adopted if the partition had been set up before.
 const Started Kind = "started"
 
@@ -102,7 +109,7 @@ func (g Grant) String() string {
 	case Method:
 		return method
 	case MainRule:
-		return method + " has the binding rule for all trusted roles, without a selector"
+		return method + " has the binding rule for all trusted roles"
 	case Rule:
 		return method + " has a binding rule for the " + g.Value
 	case Tag:

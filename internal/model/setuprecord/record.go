@@ -90,6 +90,13 @@ func (r Record) Contains(matches func(Grant) bool) bool {
 	return false
 }
 
+// HasPath reports whether a controller has, or has had, an entry of an auth method's BoundIAMPrincipalARNs.
+func (r Record) HasPath(method, entry string) bool {
+	return r.Contains(func(g Grant) bool {
+		return (g.Kind == Path || g.Kind == FormerPath) && g.Name == method && g.Value == entry
+	})
+}
+
 // Sorted returns the grants of r by owner, name, kind and value.
 func (r Record) Sorted() []Grant {
 	return slices.SortedFunc(maps.Keys(r), func(a, b Grant) int {

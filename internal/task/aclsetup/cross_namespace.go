@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -42,7 +43,10 @@ func LinkCrossNamespacePolicy(ctx context.Context, client *api.Client, partition
 		ns.ACLs = &api.NamespaceACLConfig{}
 	}
 	ns.ACLs.PolicyDefaults = append(ns.ACLs.PolicyDefaults, api.ACLLink{Name: ecsstatus.CrossNamespacePolicy})
-	_, _, err = client.Namespaces().Update(ns, writeOptions(ctx, partition, ""))
+	if err := checkRecord(ctx, client); err != nil {
+		return err
+	}
+	_, _, err = client.Namespaces().Update(ns, writeOptions(apiclient.WithCAS(ctx, ns.ModifyIndex), partition, ""))
 	return err
 }
 

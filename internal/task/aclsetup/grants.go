@@ -3,6 +3,7 @@ package aclsetup
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -69,7 +70,7 @@ func ruleGrant(rule api.ACLBindingRule) grant {
 	if isMainRule(&rule) {
 		return grant{Kind: setuprecord.MainRule, Name: rule.AuthMethod}
 	}
-	return grant{Kind: setuprecord.Rule, Name: rule.AuthMethod, Value: fmt.Sprintf("%s %s", rule.BindType, rule.BindName)}
+	return grant{Kind: setuprecord.Rule, Name: rule.AuthMethod, Value: fmt.Sprintf("%s %s", rule.BindType, strings.ToLower(rule.BindName))}
 }
 
 // Grants returns what t grants at an auth method.

@@ -82,8 +82,7 @@ func readGrants(ctx context.Context, client *api.Client, partition string, objec
 	case setuprecord.Rule:
 		rules, _, err := acl.BindingRuleList(object.Name, opts)
 		for _, rule := range rules {
-			rule.AuthMethod = object.Name
-			stored.Add(ruleGrant(*rule))
+			stored.Add(ruleGrants(*rule, object.Name)...)
 		}
 		return err
 	}

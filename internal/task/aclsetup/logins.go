@@ -37,12 +37,11 @@ type Logins struct {
 	// Record has the grants that are not added again. It may be nil.
 	Record setuprecord.Record `json:"-"`
 
-	// The settings of lictor setup.
+	// The settings of lictor setup. Without Strict, TTL and SingleUse change an auth method only if they are set.
 	StrictID      string // the server ID of strict auth methods; "" is the stored one, or else the trust domain
 	TTL           time.Duration
 	SingleUse     *bool
 	KeepPublished bool // instead of applying PublishedConsulECS
-	KeepUnset     bool // without Strict, TTL and SingleUse change only if they are set, as in a strict auth method
 
 	defaultID, trustDomain string
 	ofControlPlane         bool // another owner, the control plane, decides the server IDs
@@ -63,7 +62,7 @@ func equals(setting *bool, value bool) bool { return setting != nil && *setting 
 
 // NewMethod returns the auth method to create for m.
 func (l Logins) NewMethod(m api.ACLAuthMethod) api.ACLAuthMethod {
-	if l.Strict == nil && l.StrictIfNew && !equals(l.SingleUse, false) {
+	if l.Strict == nil && l.StrictIfNew {
 		l.Strict = new(true)
 	}
 	if l.ServerID != "" {
@@ -78,7 +77,7 @@ func (l Logins) edit(have strictness, m api.ACLAuthMethod) api.ACLAuthMethod {
 	case equals(l.Strict, true):
 		m = withSetting(l.withServerID(have, m), singleUseKey, true)
 		m.MaxTokenTTL = cmp.Or(l.TTL, have.ttl, strictTTL)
-	case l.Strict == nil && (have.isStrict() || l.KeepUnset):
+	case l.Strict == nil:
 		if have.isStrict() && l.StrictID != "" {
 			m = l.withServerID(have, m)
 		}
@@ -126,7 +125,6 @@ func (l Logins) prepare(m api.ACLAuthMethod) api.ACLAuthMethod {
 // Plan returns the changes that apply l to an existing auth method without a confirmation. While tasks run that could no longer
 // log in, it leaves out the step to a strict method, and returns these tasks.
 func (l Logins) Plan(ctx context.Context, client *api.Client, want api.ACLAuthMethod) (plan []Change, blocking []string, err error) {
-	l.StrictIfNew = false
 	p := &planner{client: client, want: Resources{Methods: []api.ACLAuthMethod{want}, Logins: &l}}
 	have, err := p.readMethod(ctx, want)
 	if err != nil || have == nil {
@@ -151,7 +149,7 @@ func (l Logins) Plan(ctx context.Context, client *api.Client, want api.ACLAuthMe
 	return p.list, blocking, nil
 }
 
-// resolveLogins sets the default server ID. A new auth method beside a strict one is strict too: it admits the same roles.
+// resolveLogins sets the default server ID.
 func (p *planner) resolveLogins(ctx context.Context) error {
 	if p.want.Logins == nil || len(p.want.Methods) == 0 {
 		return nil
@@ -159,20 +157,23 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 	l, missing := *p.want.Logins, []string{}
 	p.want.Logins = &l
 	var ids []string
-	hasOtherIDs := false
+	hasOtherIDs, hasStrict := false, false
 	for _, want := range p.want.Methods {
 		have, err := p.readMethod(ctx, want)
 		if err != nil {
 			return err
 		}
 		if have == nil {
-			missing = append(missing, want.Name)
+			if want.Name != p.want.OptionalMethod {
+				missing = append(missing, want.Name)
+			}
 			continue
 		}
 		s := strictnessOf(*have)
 		ids = append(ids, s.ServerIDHeaderValue)
 		hasOtherIDs = hasOtherIDs || len(s.OtherServerIDs) > 0
-		l.defaultID, l.StrictIfNew = cmp.Or(l.defaultID, s.ServerIDHeaderValue), l.StrictIfNew || s.isStrict()
+		hasStrict = hasStrict || s.isStrict()
+		l.defaultID = cmp.Or(l.defaultID, s.ServerIDHeaderValue)
 		if owners, _ := ownersOf(have.Config); s.ServerIDHeaderValue != "" && !owners[moduleOwner].IsEmpty() {
 			l.StrictID = "" // the control plane's has precedence
 			l.ofControlPlane = l.Owner != moduleOwner
@@ -181,8 +182,12 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 	if p.want.OnlyLogins && len(missing) == len(p.want.Methods) {
 		return fmt.Errorf("no auth method %s exists: set names or partition, or accounts to create them", strings.Join(missing, " or "))
 	}
+	createsStrict := l.Strict == nil && l.StrictIfNew && len(missing) > 0 && !p.want.OnlyLogins
+	if createsStrict && equals(l.SingleUse, false) {
+		return fmt.Errorf("single_use: cannot be false, since the new auth method %s is strict: remove it, or set strict = false", missing[0])
+	}
 	changes := len(missing) > 0 || slices.ContainsFunc(ids, func(id string) bool { return id == "" || l.StrictID != "" && id != l.StrictID })
-	mayBind := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && (len(missing) > 0 || l.StrictID != "")
+	mayBind := equals(l.Strict, true) || createsStrict || l.Strict == nil && hasStrict && l.StrictID != ""
 	if !mayBind || !changes && !hasOtherIDs || l.ServerID != "" {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -39,7 +38,8 @@ func (p *planner) methods(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if have == nil && p.want.OnlyLogins {
+		if have == nil && (p.want.OnlyLogins || want.Name == p.want.OptionalMethod) {
+			p.lacksOptional = true
 			continue
 		}
 		rulesFirst := p.want.ShareMethods && slices.ContainsFunc(rules, func(r api.ACLBindingRule) bool { return r.AuthMethod == want.Name })
@@ -47,6 +47,7 @@ func (p *planner) methods(ctx context.Context) error {
 			if l := p.want.Logins; l != nil {
 				want = l.remaining(want).NewMethod(want)
 			}
+			want = limitsOf(p.want.record, want.Name).restrict(want, p.want.Logins)
 			first := want
 			if rulesFirst {
 				first = withTrusted(want, []string{PlaceholderRole})
@@ -65,17 +66,19 @@ func (p *planner) methods(ctx context.Context) error {
 			continue
 		}
 		if !p.want.ShareMethods {
+			p.noteRestrictions(*have, want)
 			p.updateMethod(want, have, p.merge(want))
 			continue
 		}
-		next := shareMethod(*have, want)
+		share := p.share(want)
+		next := share(*have)
 		if rulesFirst {
 			_, trusted := configList(have.Config, boundARNs)
 			first := withTrusted(next, trusted)
-			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return withTrustedOf(shareMethod(now, want), now) })
+			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return withTrustedOf(share(now), now) })
 			p.trust = append(p.trust, func() { p.addTrusted(want, &first, next) })
 		} else {
-			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return shareMethod(now, want) })
+			p.updateMethod(want, have, share)
 		}
 	}
 	return nil
@@ -93,13 +96,31 @@ func (p *planner) trustRoles(context.Context) error {
 func (p *planner) addTrusted(want api.ACLAuthMethod, first *api.ACLAuthMethod, next api.ACLAuthMethod) {
 	if d := methodDetails(first, &next); len(d) > 0 {
 		p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error {
-			return p.rewriteMethod(ctx, want, nil, func(now api.ACLAuthMethod) api.ACLAuthMethod { return shareMethod(now, want) })
+			return p.rewriteMethod(ctx, want, nil, p.share(want))
 		})
 	}
 }
 
 // methodEdit returns a changed copy of an auth method.
 type methodEdit func(api.ACLAuthMethod) api.ACLAuthMethod
+
+// share returns the edit that adds the settings of want to an auth method.
+func (p *planner) share(want api.ACLAuthMethod) methodEdit {
+	return func(have api.ACLAuthMethod) api.ACLAuthMethod {
+		return shareMethod(have, p.withinRestrictions(have, want))
+	}
+}
+
+// noteRestrictions describes the paths of want that merge does not add.
+func (p *planner) noteRestrictions(have, want api.ACLAuthMethod) {
+	_, paths := configList(want.Config, boundARNs)
+	_, trusted := configList(p.withinRestrictions(have, want).Config, boundARNs)
+	for _, path := range paths {
+		if entries := within(path, trusted); len(entries) > 0 {
+			p.notes = append(p.notes, narrowerNote(want.Name, path, entries))
+		}
+	}
+}
 
 // merge returns the edit that gives an auth method the settings of want.
 func (p *planner) merge(want api.ACLAuthMethod) methodEdit {
@@ -114,7 +135,7 @@ func (p *planner) merge(want api.ACLAuthMethod) methodEdit {
 		if p.want.KeepTrusted {
 			return withTrustedOf(next, have)
 		}
-		return withTrusted(next, keepTrusted(have, want))
+		return withTrusted(next, keepTrusted(have, p.withinRestrictions(have, want)))
 	}
 }
 
@@ -129,22 +150,22 @@ const maxRewrites = 8
 
 // rewriteMethod edits the stored auth method with check-and-set, so that it never restores trust that another owner has just
 // removed. have is the method as last read, or nil.
-func (p *planner) rewriteMethod(ctx context.Context, want api.ACLAuthMethod, have *api.ACLAuthMethod, edit methodEdit) (err error) {
-	for range maxRewrites {
+func (p *planner) rewriteMethod(ctx context.Context, want api.ACLAuthMethod, have *api.ACLAuthMethod, edit methodEdit) error {
+	return retryConflicts(func() (err error) {
 		if have == nil {
 			have, _, err = p.client.ACL().AuthMethodRead(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
-			if err != nil || have == nil {
-				return cmp.Or(err, errors.New("the auth method was deleted during the update; run the command again"))
-			}
+		}
+		if err == nil {
+			err = checkRecord(ctx, p.client)
+		}
+		if err != nil || have == nil {
+			return cmp.Or(err, errors.New("the auth method was deleted during the update; run the command again"))
 		}
 		opts := writeOptions(apiclient.WithCAS(ctx, have.ModifyIndex), want.Partition, want.Namespace)
 		_, _, err = p.client.ACL().AuthMethodUpdate(new(edit(*have)), opts)
-		if status := (api.StatusError{}); !errors.As(err, &status) || status.Code != http.StatusConflict {
-			break
-		}
 		have = nil
-	}
-	return err
+		return err
+	})
 }
 
 // withTrustedOf returns a copy of m that trusts the ARNs of other.
@@ -164,10 +185,10 @@ func withTrusted(m api.ACLAuthMethod, arns []string) api.ACLAuthMethod {
 }
 
 // mergeMethod returns have with the settings of want. Settings missing in want are kept, and so are the additions of
-// consul-ecs controller: the tags for the controller's binding rules, and the namespace rules.
+// consul-ecs controller: the tags for the controller's binding rules. Stored namespace rules stay too.
 func mergeMethod(have, want api.ACLAuthMethod) api.ACLAuthMethod {
 	have.Type, have.Description, have.MaxTokenTTL = want.Type, want.Description, want.MaxTokenTTL
-	if len(want.NamespaceRules) > 0 {
+	if len(have.NamespaceRules) == 0 {
 		have.NamespaceRules = want.NamespaceRules
 	}
 	have.TokenLocality = cmp.Or(want.TokenLocality, have.TokenLocality)

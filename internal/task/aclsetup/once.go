@@ -2,14 +2,10 @@ package aclsetup
 
 import (
 	"context"
-	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
@@ -88,8 +84,9 @@ func remainingMethod(m api.ACLAuthMethod, record setuprecord.Record) api.ACLAuth
 	return m
 }
 
-// remaining returns t without the recorded grants that an admin has removed from m.
+// remaining returns the part of t that is for m, without the recorded grants that an admin has removed from it.
 func (t TaskRoles) remaining(m api.ACLAuthMethod) TaskRoles {
+	t.Trust = t.In(m)
 	if len(t.Record) == 0 {
 		return t
 	}
@@ -134,42 +131,4 @@ func (l Logins) remaining(m api.ACLAuthMethod) Logins {
 		l.Strict = nil
 	}
 	return l
-}
-
-var gatewayRoleName = regexp.MustCompile(`^consul-ecs-[a-z]+-gateway-role$`)
-
-// isMainRule reports whether a binding rule can be what gives tasks their identity. Any rule of an admin counts, since it may be meant
-// to grant less than the controller's.
-func isMainRule(rule *api.ACLBindingRule) bool {
-	return !gatewayRoleName.MatchString(rule.BindName) && rule.BindName != ecsstatus.CrossNamespacePolicy
-}
-
-// shareRule plans a binding rule beside the stored ones. It changes none of them, and adds none where an admin has one in its place.
-func (p *planner) shareRule(want api.ACLBindingRule, stored []*api.ACLBindingRule) {
-	inItsPlace := func(have *api.ACLBindingRule) bool {
-		return sameRule(have, want) || isMainRule(have) && isMainRule(&want)
-	}
-	if slices.ContainsFunc(stored, inItsPlace) {
-		return
-	}
-	if want.BindName != ecsstatus.CrossNamespacePolicy {
-		p.createRule(want)
-		return
-	}
-
-	// A login succeeds if any rule matches, so this one must not match a role that the main rules leave out.
-	var selectors []string
-	for _, have := range stored {
-		if isMainRule(have) {
-			selectors = append(selectors, "("+have.Selector+")")
-		}
-	}
-	createsMainRule := len(selectors) == 0 && len(p.want.Rules) > 0
-	switch {
-	case createsMainRule || slices.Contains(selectors, "()"):
-		p.createRule(want)
-	case len(selectors) > 0:
-		want.Selector = fmt.Sprintf("%s and (%s)", want.Selector, strings.Join(selectors, " or "))
-		p.createRule(want)
-	}
 }

@@ -59,14 +59,14 @@ func (r Resources) PlanNamespaces(ctx context.Context, client *api.Client, befor
 // PlanePartitions are the admin partitions in which the control plane admits tasks.
 type PlanePartitions []string
 
-// Plan returns the changes that remove its trust by tags and by list, and its weaker roles, from all other partitions. A trusted path
-// stays: it has no owner, and a separate controller may depend on it.
+// Plan returns the changes that remove its trust by tags and by list, its weaker roles and its paths from all other partitions.
 func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client}
 	partitions, _, err := client.Partitions().List(ctx, consistentRead(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("failed to list partitions: %w", err)
 	}
+	var last []Change // which fail while they wait for tasks
 	for _, partition := range partitions {
 		if partition.DeletedAt != nil || slices.Contains(names, partition.Name) {
 			continue
@@ -89,6 +89,30 @@ func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Ch
 			})
 		}
 		p.updateMethod(want, have, edit)
+
+		removal, err := planPathRemoval(ctx, client, partition.Name, have)
+		if err != nil {
+			return nil, err
+		}
+		last = append(last, removal...)
 	}
-	return p.list, nil
+	return append(p.list, last...), nil
+}
+
+// planPathRemoval plans the end of the control plane's paths in a partition. Those that an admin has removed stay in the record.
+func planPathRemoval(ctx context.Context, client *api.Client, partition string, have *api.ACLAuthMethod) ([]Change, error) {
+	record, err := ReadRecord(ctx, client, partition)
+	if err != nil {
+		return nil, err
+	}
+	paths := &FormerPaths{Partition: partition, Owner: moduleOwner}
+	own := filter(record.Sorted(), func(g grant) bool { return g.Kind == setuprecord.Path && g.Owner == moduleOwner })
+	removed := filter(own, func(g grant) bool { return !trusts(have, g.Value) })
+	if len(removed) == len(own) && !record.Contains(paths.isFormer) {
+		return nil, nil
+	}
+	return []Change{{
+		Action: Update, Kind: "auth method", Name: have.Name, Details: []string{"ends the trust in the paths of the partition " + partition},
+		do: func(ctx context.Context) error { return paths.Remove(ctx, client, removed) },
+	}}, nil
 }

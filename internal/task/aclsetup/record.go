@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -21,6 +22,49 @@ func ReadRecord(ctx context.Context, client *api.Client, partition string) (setu
 		return nil, err
 	}
 	return setuprecord.Parse(policy.Rules), nil
+}
+
+// readRecord lets lictor setup see what an admin has removed of a controller's setup. The admin of a partition may not read the record.
+func (p *planner) readRecord(ctx context.Context) (err error) {
+	if p.want.ServiceMethod == "" {
+		return nil
+	}
+	p.want.record, err = ReadRecord(ctx, p.client, p.want.Methods[0].Partition)
+	if hasStatus(err, http.StatusForbidden) {
+		return nil
+	}
+	return err
+}
+
+// ErrRecordChanged means that a plan is outdated, since a snapshot was restored or another controller was faster.
+var ErrRecordChanged = errors.New("the record of the setup has changed since the plan")
+
+type recordKey struct{}
+
+type plannedRecord struct {
+	partition string
+	record    setuprecord.Record
+	matters   func(grant) bool
+}
+
+// WithRecord makes the changes of a plan fail with ErrRecordChanged unless the grants that matter are still those of a record.
+//
+// A change reads its object, then checks the record, and then writes with check-and-set. So a restore fails either the check or the
+// write, and nothing that the snapshot records as granted, and that an admin has since removed, is granted again.
+func WithRecord(ctx context.Context, partition string, record setuprecord.Record, matters func(grant) bool) context.Context {
+	return context.WithValue(ctx, recordKey{}, plannedRecord{partition, record, matters})
+}
+
+func checkRecord(ctx context.Context, client *api.Client) error {
+	planned, ok := ctx.Value(recordKey{}).(plannedRecord)
+	if !ok {
+		return nil
+	}
+	now, err := ReadRecord(ctx, client, planned.partition)
+	if err == nil && !slices.Equal(filter(now.Sorted(), planned.matters), filter(planned.record.Sorted(), planned.matters)) {
+		return ErrRecordChanged
+	}
+	return err
 }
 
 // readRecordPolicy returns the policy with a partition's record. It has no ID if it is not stored yet.
@@ -79,7 +123,7 @@ func writeRecordPolicy(ctx context.Context, client *api.Client, policy *api.ACLP
 		return errors.As(err, &status) && status.Code != http.StatusForbidden, err
 	}
 	_, _, err = client.ACL().PolicyUpdate(policy, writeOptions(apiclient.WithCAS(ctx, policy.ModifyIndex), policy.Partition, ""))
-	return errors.As(err, &status) && status.Code == http.StatusConflict, err
+	return isConflict(err), err
 }
 
 // withdrawn returns the grants of some owners that an edit takes out of an auth method. What an admin has removed is not among them.

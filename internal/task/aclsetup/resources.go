@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/setuprecord"
 )
@@ -35,16 +36,20 @@ type Resources struct {
 	OnlyLogins bool
 	// KeepTrusted leaves the trusted ARNs of existing auth methods unchanged.
 	KeepTrusted bool
-	// KeepRulesOf names an auth method that gets its Rules only if it has none.
-	KeepRulesOf string
+	// ServiceMethod names the auth method of services, if the objects are those of tasks. An admin's rules then stay, and limit new ones.
+	ServiceMethod string
+	// OptionalMethod names one of Methods that is not created.
+	OptionalMethod string
 	// KeepPolicies leaves existing policies unchanged, and the policies of roles that have any.
 	KeepPolicies bool
+	// ReplacedRules are those of a policy that is updated despite KeepPolicies.
+	ReplacedRules []string
 	// ShareMethods adds trusted ARNs to existing auth methods and removes none, so that several clusters and accounts
 	// can share an auth method. Existing binding rules of the method are kept. New ARNs are trusted after all binding
 	// rules were created: an earlier login would get a token without some permissions.
 	ShareMethods bool
 
-	record setuprecord.Record // see Remaining
+	record setuprecord.Record // see Remaining and readRecord
 }
 
 // Action is the kind of a change.
@@ -84,20 +89,30 @@ type planner struct {
 	want   Resources
 	list   []Change
 	trust  []func() // functions that plan the trusted ARNs of auth methods
+	notes  []string // what stays although want differs
+
+	lacksOptional bool           // the OptionalMethod does not exist
+	plannedRules  []*bindingRule // the main rules that the plan creates in the auth method of services
 }
 
 // Plan returns the necessary changes, in the order to apply them; empty if there are none.
 func (r Resources) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
+	plan, _, err := r.PlanWithNotes(ctx, client)
+	return plan, err
+}
+
+// PlanWithNotes is Plan, and also describes the changes that it leaves out because they would undo an admin's restriction.
+func (r Resources) PlanWithNotes(ctx context.Context, client *api.Client) (plan []Change, notes []string, err error) {
 	p := &planner{client: client, want: r}
 	for _, step := range []func(context.Context) error{
-		p.partition, p.policies, p.roles, p.resolveLogins, p.methods, p.bindingRules,
+		p.readRecord, p.partition, p.policies, p.roles, p.resolveLogins, p.methods, p.bindingRules,
 		p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
 	} {
 		if err := step(ctx); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return p.list, nil
+	return p.list, p.notes, nil
 }
 
 // Apply applies a plan and calls made after each change. It stops at the first error.
@@ -121,6 +136,9 @@ func (p *planner) add(a Action, kind, name string, details []string, do func(con
 // created it at the same time.
 func (p *planner) addCreate(kind, name string, create func(context.Context) error, exists func(context.Context) (bool, error)) {
 	p.add(Create, kind, name, nil, func(ctx context.Context) error {
+		if err := checkRecord(ctx, p.client); err != nil {
+			return err
+		}
 		err := create(ctx)
 		if err == nil {
 			return nil
@@ -140,8 +158,14 @@ func write(ctx context.Context) *api.WriteOptions { return (&api.WriteOptions{})
 
 // IsMissing reports whether err is the API's error for an object that does not exist.
 func IsMissing(err error) bool {
-	var status api.StatusError
-	return errors.As(err, &status) && status.Code == http.StatusNotFound || reason.Is(err, reason.ACLObjectNotFound)
+	return hasStatus(err, http.StatusNotFound) || reason.Is(err, reason.ACLObjectNotFound)
+}
+
+func isConflict(err error) bool { return hasStatus(err, http.StatusConflict) }
+
+func hasStatus(err error, code int) bool {
+	status, ok := errors.AsType[api.StatusError](err)
+	return ok && status.Code == code
 }
 
 func isMissingScope(err error) bool { return reason.Is(err, reason.ScopeNotFound) }
@@ -193,7 +217,8 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 		})
 		return nil
 	}
-	if p.want.KeepPolicies {
+	isReplaced := func(rules string) bool { return strings.TrimSpace(rules) == strings.TrimSpace(have.Rules) }
+	if p.want.KeepPolicies && !slices.ContainsFunc(p.want.ReplacedRules, isReplaced) {
 		return nil
 	}
 	var d details
@@ -202,7 +227,8 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 	if len(d) > 0 {
 		want.ID = have.ID
 		p.add(Update, "policy", want.Name, d, func(ctx context.Context) error {
-			_, _, err := p.client.ACL().PolicyUpdate(&want, writeOptions(ctx, want.Partition, want.Namespace))
+			opts := writeOptions(apiclient.WithCAS(ctx, have.ModifyIndex), want.Partition, want.Namespace)
+			_, _, err := p.client.ACL().PolicyUpdate(&want, opts)
 			return err
 		})
 	}
@@ -210,161 +236,89 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 }
 
 // partitionIsNew reports whether the plan creates the partition, so that reads in it fail.
-func (p *planner) partitionIsNew(name string) bool {
-	creates := func(c Change) bool { return c.Action == Create && c.Kind == "partition" && c.Name == name }
-	return name != "" && slices.ContainsFunc(p.list, creates)
+func (p *planner) partitionIsNew(name string) bool { return name != "" && p.creates("partition", name) }
+
+func (p *planner) creates(kind, name string) bool {
+	return slices.ContainsFunc(p.list, func(c Change) bool { return c.Action == Create && c.Kind == kind && c.Name == name })
 }
 
 func (p *planner) roles(ctx context.Context) error {
 	for _, want := range p.want.Roles {
-		opts := queryOptions(ctx, want.Partition, want.Namespace)
-		have, _, err := p.client.ACL().RoleReadByName(want.Name, opts)
+		// A recorded role has links left to plan only if an admin has asked for them.
+		keepsLinks := p.want.KeepPolicies && !p.want.record[setuprecord.RoleIn(want.Namespace, want.Name)]
+		missingLinks := func(have *api.ACLRole) []*api.ACLLink {
+			if keepsLinks && len(have.Policies) > 0 {
+				return nil
+			}
+			return filter(want.Policies, func(link *api.ACLLink) bool { return !hasLink(have.Policies, link.Name) })
+		}
+		attach := func(ctx context.Context) error { return p.attachPolicies(ctx, want, missingLinks) }
+
+		have, _, err := p.client.ACL().RoleReadByName(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
 			return fmt.Errorf("failed to read role %q: %w", want.Name, err)
 		}
 		if err != nil || have == nil {
-			p.addCreate("role", want.Name, func(ctx context.Context) error {
-				_, _, err := p.client.ACL().RoleCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
-				return err
-			}, func(ctx context.Context) (bool, error) {
-				have, _, err := p.client.ACL().RoleReadByName(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
-				return have != nil, err
-			})
-			continue
-		}
-		// A recorded role has links left to plan only if an admin has asked for them.
-		restoresLinks := p.want.record[setuprecord.RoleIn(want.Namespace, want.Name)]
-		if p.want.KeepPolicies && len(have.Policies) > 0 && !restoresLinks {
+			p.createRole(want, attach)
 			continue
 		}
 		var d details
-		for _, link := range want.Policies {
-			if !hasLink(have.Policies, link.Name) {
-				d = append(d, fmt.Sprintf("policy %q will be attached", link.Name))
-				have.Policies = append(have.Policies, link)
-			}
+		for _, link := range missingLinks(have) {
+			d = append(d, fmt.Sprintf("policy %q will be attached", link.Name))
 		}
 		if len(d) > 0 {
-			p.add(Update, "role", want.Name, d, func(ctx context.Context) error {
-				_, _, err := p.client.ACL().RoleUpdate(have, writeOptions(ctx, want.Partition, want.Namespace))
-				return err
-			})
+			p.add(Update, "role", want.Name, d, attach)
 		}
 	}
 	return nil
 }
 
-func (p *planner) bindingRules(ctx context.Context) error {
-	for n, want := range slices.Concat(p.want.Rules, p.want.MoreRules) {
-		opts := queryOptions(ctx, want.Partition, want.Namespace)
-		list, _, err := p.client.ACL().BindingRuleList(want.AuthMethod, opts)
-		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
-			return fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
+// createRole creates a role without policies, and then calls attach. Only that update has check-and-set, so a snapshot that is restored
+// meanwhile gets at most an empty role.
+func (p *planner) createRole(role api.ACLRole, attach func(context.Context) error) {
+	role.Policies = nil
+	p.addCreate("role", role.Name, func(ctx context.Context) error {
+		_, _, err := p.client.ACL().RoleCreate(&role, writeOptions(ctx, role.Partition, role.Namespace))
+		return err
+	}, func(ctx context.Context) (bool, error) {
+		have, _, err := p.client.ACL().RoleReadByName(role.Name, queryOptions(ctx, role.Partition, role.Namespace))
+		return have != nil, err
+	})
+
+	change := &p.list[len(p.list)-1]
+	create := change.do
+	change.do = func(ctx context.Context) error {
+		if err := create(ctx); err != nil {
+			return err
 		}
-		list = p.removeDuplicates(list, want)
-		if p.want.ShareMethods {
-			p.shareRule(want, list)
-			continue
-		}
-		if p.want.KeepRulesOf == want.AuthMethod && len(list) > 0 && n < len(p.want.Rules) {
-			continue // an operator has decided what logins grant, which may be less
-		}
-		i := slices.IndexFunc(list, func(r *api.ACLBindingRule) bool { return sameRule(r, want) && r.Selector == want.Selector })
-		if i < 0 {
-			i = slices.IndexFunc(list, func(r *api.ACLBindingRule) bool { return sameRule(r, want) })
-		}
-		name := ruleName(want)
-		if i < 0 {
-			p.createRule(want)
-			continue
-		}
-		have := list[i]
-		var d details
-		d.text("description", have.Description, want.Description)
-		d.text("selector", have.Selector, want.Selector)
-		if len(d) > 0 {
-			want.ID = have.ID
-			p.add(Update, "binding rule", name, d, func(ctx context.Context) error {
-				_, _, err := p.client.ACL().BindingRuleUpdate(&want, writeOptions(ctx, want.Partition, want.Namespace))
-				return err
-			})
-		}
+		return attach(ctx)
 	}
-	return nil
 }
 
-func (p *planner) createRule(want api.ACLBindingRule) {
-	p.add(Create, "binding rule", ruleName(want), nil, func(ctx context.Context) error {
-		_, _, err := p.client.ACL().BindingRuleCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
+func (p *planner) attachPolicies(ctx context.Context, want api.ACLRole, missingLinks func(*api.ACLRole) []*api.ACLLink) error {
+	return retryConflicts(func() error {
+		have, _, err := p.client.ACL().RoleReadByName(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
+		if err != nil || have == nil {
+			return cmp.Or(err, errors.New("the role was deleted during the update; run the command again"))
+		}
+		links := missingLinks(have)
+		if err := checkRecord(ctx, p.client); err != nil || len(links) == 0 {
+			return err
+		}
+		have.Policies = append(have.Policies, links...)
+		_, _, err = p.client.ACL().RoleUpdate(have, writeOptions(apiclient.WithCAS(ctx, have.ModifyIndex), want.Partition, want.Namespace))
 		return err
 	})
 }
 
-// Duplicates returns the changes that delete duplicate binding rules. Several processes can create the same rule at the
-// same time, so this must run after Apply.
-func (r Resources) Duplicates(ctx context.Context, client *api.Client) ([]Change, error) {
-	p := &planner{client: client, want: r}
-	for _, want := range slices.Concat(r.Rules, r.MoreRules) {
-		list, _, err := client.ACL().BindingRuleList(want.AuthMethod, queryOptions(ctx, want.Partition, want.Namespace))
-		if err != nil && !IsMissing(err) {
-			return nil, fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
-		}
-		p.removeDuplicates(list, want)
-	}
-	return p.list, nil
-}
-
-// removeDuplicates deletes all binding rules with the effect of want except the oldest: rules have no name, so the API
-// accepts duplicates. It returns the remaining rules, the oldest first.
-func (p *planner) removeDuplicates(list []*api.ACLBindingRule, want api.ACLBindingRule) []*api.ACLBindingRule {
-	list = slices.SortedFunc(slices.Values(list), func(a, b *api.ACLBindingRule) int {
-		return cmp.Or(cmp.Compare(a.CreateIndex, b.CreateIndex), cmp.Compare(a.ID, b.ID))
-	})
-	found := false
-	return slices.DeleteFunc(list, func(r *api.ACLBindingRule) bool {
-		if !sameRule(r, want) || r.Selector != want.Selector {
-			return false
-		}
-		if !found {
-			found = true
-			return false
-		}
-		p.add(Delete, "binding rule", ruleName(want), []string{"duplicate of an older binding rule"}, func(ctx context.Context) error {
-			_, err := p.client.ACL().BindingRuleDelete(r.ID, writeOptions(ctx, want.Partition, want.Namespace))
-			if IsMissing(err) {
-				return nil // deleted by another process
-			}
-			return err
-		})
-		return true
-	})
-}
-
-func (p *planner) deleteObsolete(ctx context.Context) error {
-	for _, rule := range p.want.Obsolete {
-		list, _, err := p.client.ACL().BindingRuleList(rule.AuthMethod, queryOptions(ctx, rule.Partition, rule.Namespace))
-		if err != nil && !IsMissing(err) && !p.partitionIsNew(rule.Partition) {
-			return fmt.Errorf("failed to list binding rules of %q: %w", rule.AuthMethod, err)
-		}
-		for _, have := range list {
-			if !sameRule(have, rule) {
-				continue
-			}
-			p.add(Delete, "binding rule", ruleName(rule), nil, func(ctx context.Context) error {
-				_, err := p.client.ACL().BindingRuleDelete(have.ID, writeOptions(ctx, rule.Partition, rule.Namespace))
-				return err
-			})
+// retryConflicts repeats a read and its write with check-and-set, while another process is first.
+func retryConflicts(update func() error) (err error) {
+	for range maxRewrites {
+		if err = update(); !isConflict(err) {
+			break
 		}
 	}
-	return nil
-}
-
-func sameRule(have *api.ACLBindingRule, want api.ACLBindingRule) bool {
-	return have.BindType == want.BindType && have.BindName == want.BindName
-}
-
-func ruleName(r api.ACLBindingRule) string {
-	return fmt.Sprintf("%s: %s %s", r.AuthMethod, r.BindType, r.BindName)
+	return err
 }
 
 const anonymousAccessor = "00000000-0000-0000-0000-000000000002"
@@ -390,9 +344,18 @@ func (p *planner) anonymous(ctx context.Context) error {
 		return err
 	}
 	p.add(Update, "token", "anonymous", []string{fmt.Sprintf("policy %q will be attached", want.Name)}, func(ctx context.Context) error {
-		token.Policies = append(token.Policies, &api.ACLLink{Name: want.Name})
-		_, _, err := p.client.ACL().TokenUpdate(token, write(ctx))
-		return err
+		return retryConflicts(func() error {
+			token, _, err := p.client.ACL().TokenRead(anonymousAccessor, consistentRead(ctx))
+			if err == nil {
+				err = checkRecord(ctx, p.client)
+			}
+			if err != nil || hasLink(token.Policies, want.Name) {
+				return err
+			}
+			token.Policies = append(token.Policies, &api.ACLLink{Name: want.Name})
+			_, _, err = p.client.ACL().TokenUpdate(token, write(apiclient.WithCAS(ctx, token.ModifyIndex)))
+			return err
+		})
 	})
 	return nil
 }

@@ -81,7 +81,7 @@ func (p *planner) resolveServerID(ctx context.Context, l *Logins) error {
 		err = errors.New("the cluster has no mesh CA")
 	}
 	if err != nil {
-		return fmt.Errorf("strict: failed to read the trust domain, which tasks need unless server_id ends with .lictor: %w", err)
+		return fmt.Errorf("strict: failed to read the trust domain, which strict auth methods need unless server_id ends with .lictor: %w", err)
 	}
 	l.trustDomain = roots.TrustDomain
 	return nil

@@ -24,8 +24,29 @@ type TaskRoles struct {
 	OnlyList bool
 	// KeepList leaves the stored Roles.
 	KeepList bool
+	// ClientMethod names an auth method that gets only those of Roles that are in ClientRoles. If that is nil, it keeps those that it has.
+	ClientMethod string
+	ClientRoles  *[]string
 	// Record has the grants that are not added again. It may be nil.
 	Record setuprecord.Record
+}
+
+// In returns the trust that t has for an auth method.
+func (t TaskRoles) In(m api.ACLAuthMethod) taskrole.Trust {
+	trust := t.Trust
+	if !strings.EqualFold(m.Name, t.ClientMethod) {
+		return trust
+	}
+	clients := TrustOf(m, t.Owner)
+	if t.ClientRoles != nil {
+		clients.Roles = map[string][]string{}
+		for _, arn := range *t.ClientRoles {
+			clients.Roles[arn] = nil
+		}
+	}
+	trust.Roles = splitRoles(t.Roles)
+	maps.DeleteFunc(trust.Roles, func(arn string, _ []string) bool { return !clients.Lists(arn) })
+	return trust
 }
 
 // next returns the trust that replaces the owner's stored one.
@@ -83,12 +104,13 @@ func (p *planner) taskRoles(ctx context.Context) error {
 		}
 		var owners map[string]taskrole.Trust
 		next := *t
+		next.Trust = t.In(want)
 		if have != nil {
 			next = t.remaining(*have)
 			if owners, err = ownersOf(have.Config); err != nil {
 				return fmt.Errorf("auth method %q: %w", want.Name, err)
 			}
-		} else if !slices.ContainsFunc(p.list, func(c Change) bool { return c.Kind == "auth method" && c.Name == want.Name }) {
+		} else if !p.creates("auth method", want.Name) {
 			continue
 		}
 		if d := next.details(owners); len(d) > 0 {

@@ -3,8 +3,8 @@ package aclsetup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,10 +25,12 @@ func (r Resources) UntrustedTasks(ctx context.Context, client *api.Client, destr
 	if err := p.partition(ctx); err != nil || p.partitionIsNew(partition) {
 		return nil, err
 	}
-	var tasks []taskrole.RunningTask
-	_, err := client.Raw().Query("/v1/acl/login-tasks", &tasks, queryOptions(ctx, partition, "*"))
+	tasks, err := runningTasks(ctx, client, partition)
+	if err == nil {
+		err = p.readRecord(ctx)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("failed to list the running tasks: %w", err)
+		return nil, err
 	}
 
 	var plan []Change
@@ -66,6 +68,17 @@ func (r Resources) UntrustedTasks(ctx context.Context, client *api.Client, destr
 	return lines, nil
 }
 
+func runningTasks(ctx context.Context, client *api.Client, partition string) (tasks []taskrole.RunningTask, err error) {
+	_, err = client.Raw().Query("/v1/acl/login-tasks", &tasks, queryOptions(ctx, partition, "*"))
+	if err == nil && tasks == nil {
+		err = errors.New("the response is not a list")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("failed to list the running tasks: %w", err)
+	}
+	return tasks, nil
+}
+
 // restoresBinding reports whether c writes what turns a trusted role into a service at an auth method.
 func (c Change) restoresBinding(method string) bool {
 	changes := func(field string) bool {
@@ -74,7 +87,7 @@ func (c Change) restoresBinding(method string) bool {
 	if c.Kind == "auth method" {
 		return c.Name == method && (changes("namespace rules") || changes("config iamentitytags"))
 	}
-	return c.Name == ruleName(Tasks{Names: Names{ServiceMethod: method}}.ServiceRule()) && (c.Action == Create || changes("selector"))
+	return c.Name == ruleName(Tasks{Names: Names{ServiceMethod: method}}.ServiceRule()) && c.Action == Create && !changes("selector")
 }
 
 // admitsAsItsService reports whether a task is known to log in under p, given the rules of setup.
@@ -105,22 +118,25 @@ func (p *planner) trustChange(ctx context.Context, want api.ACLAuthMethod) (befo
 		return nil, nil, err
 	}
 	have = cmp.Or(have, &want)
-	_, bound := configList(have.Config, boundARNs)
-	owners, err := ownersOf(have.Config)
-	if err != nil {
-		return nil, nil, err
-	}
-	if before, err = taskrole.NewPolicy(bound, owners); err != nil {
-		return nil, nil, err
-	}
-
+	next := *have
 	if !p.want.OnlyLogins && !p.want.KeepTrusted {
-		bound = keepTrusted(*have, want)
+		next = withTrusted(next, keepTrusted(*have, p.withinRestrictions(*have, want)))
 	}
-	next := maps.Collect(maps.All(owners))
 	if t := p.want.TaskRoles; t != nil {
-		next[t.Owner] = t.next(owners)
+		next = t.remaining(next).store(next)
 	}
-	after, err = taskrole.NewPolicy(bound, next)
+	if before, err = policyOf(*have); err != nil {
+		return nil, nil, err
+	}
+	after, err = policyOf(next)
 	return before, after, err
+}
+
+func policyOf(m api.ACLAuthMethod) (*taskrole.Policy, error) {
+	_, bound := configList(m.Config, boundARNs)
+	owners, err := ownersOf(normalizeConfig(m.Config))
+	if err != nil {
+		return nil, err
+	}
+	return taskrole.NewPolicy(bound, owners)
 }

@@ -47,7 +47,8 @@ type controller struct {
 	partition  string // "" without partitions
 
 	// removed describes the grants that an admin has removed, as they were last logged.
-	removed []string
+	removed     []string
+	formerPaths *aclsetup.FormerPaths
 
 	nodeAddress string           // of the ECS cluster's node in the catalog
 	logins      *aclsetup.Logins // nil unless embedded
@@ -136,7 +137,7 @@ func (c *controller) setUpAndRun(ctx context.Context) error {
 // syncMethods applies the settings that follow setUp, and checks that tasks can log in. An error of the check comes first, since it
 // has a repair and a report is cut short.
 func (c *controller) syncMethods(ctx context.Context) error {
-	err := errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx))
+	err := errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx), c.removeFormerPaths(ctx), c.recordEdits(ctx))
 	return errors.Join(c.checkRemoved(ctx), err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -71,6 +72,7 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := tasktest.New(t)
 			methods, rules, trusted := map[string]map[string]any{}, c.rules, 0
+			named := map[string]map[string]any{} // policies and roles
 			if c.method != nil {
 				methods[services] = c.method
 			}
@@ -86,7 +88,15 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 						}
 					}
 					methods[sent["Name"].(string)] = sent
+				case r.Method == http.MethodPut && (strings.HasPrefix(r.URL.Path, "/v1/acl/policy") || strings.HasPrefix(r.URL.Path, "/v1/acl/role")):
+					sent["ID"] = sent["Name"]
+					named[sent["Name"].(string)] = sent
+				case named[path.Base(r.URL.Path)] != nil:
+					return 200, named[path.Base(r.URL.Path)]
+				case r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/v1/acl/binding-rule/"):
+					rules[len(rules)-1] = sent
 				case r.Method == http.MethodPut && r.URL.Path == "/v1/acl/binding-rule":
+					sent["ID"] = fmt.Sprint("rule-", len(rules))
 					rules = append(rules, sent)
 					if m := methods[services]; m != nil { // an operator changes the method at the same time
 						m["Config"].(map[string]any)["WebIdentityIssuers"] = []any{"ours"}

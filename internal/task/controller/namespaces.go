@@ -38,26 +38,34 @@ func (c *controller) ensureNamespaces(ctx context.Context, have []string) error 
 		}
 	}
 	failed = append(failed, c.createNamespaces(ctx, recorded, func(name string) error {
-		grant, _ := setuprecord.OfNamespace(name)
-		if !slices.Contains(have, name) {
-			if record[grant] {
-				return errors.New(setuprecord.NamespaceDeleted(c.partition, name))
+		return c.withRecord(ctx, func(ctx context.Context, record setuprecord.Record) error {
+			grant, _ := setuprecord.OfNamespace(name)
+			if !slices.Contains(have, name) {
+				if record[grant] {
+					return errors.New(setuprecord.NamespaceDeleted(c.partition, name))
+				}
+				if err := c.createNamespace(ctx, name, record); err != nil {
+					return err
+				}
 			}
-			if err := c.createNamespace(ctx, name, record); err != nil {
-				return err
-			}
-		}
-		return c.record(ctx, record, nil, []setuprecord.Grant{grant})
+			return c.record(ctx, record, nil, []setuprecord.Grant{grant})
+		})
 	}))
 
 	if c.linksDefaultPolicy() && !record[defaultPolicyGrant] {
-		err := aclsetup.LinkCrossNamespacePolicy(ctx, c.consul, c.partition)
-		if err == nil {
-			err = c.record(ctx, record, nil, []setuprecord.Grant{defaultPolicyGrant})
-		}
-		failed = append(failed, err)
+		failed = append(failed, c.withRecord(ctx, c.linkDefaultPolicy))
 	}
 	return errors.Join(failed...)
+}
+
+func (c *controller) linkDefaultPolicy(ctx context.Context, record setuprecord.Record) error {
+	if record[defaultPolicyGrant] {
+		return nil
+	}
+	if err := aclsetup.LinkCrossNamespacePolicy(ctx, c.consul, c.partition); err != nil {
+		return err
+	}
+	return c.record(ctx, record, nil, []setuprecord.Grant{defaultPolicyGrant})
 }
 
 // createNamespace creates a namespace with a policy for reading the services of other namespaces, unless an admin has deleted that.

@@ -44,12 +44,19 @@ func (c *controller) checkRemoved(ctx context.Context) error {
 		}
 		switch {
 		case removed[setuprecord.Grant{Kind: setuprecord.Method, Name: method.Name}]:
-			failed = append(failed, fmt.Errorf("auth method %s was deleted, so tasks cannot log in; if you had restricted it, "+
-				"follow docs/ecs/controller.md#undo-a-removal; otherwise run %s", method.Name, command))
+			failed = append(failed, fmt.Errorf("auth method %s was deleted, so tasks cannot log in; run %s", method.Name, command))
 		case removed[setuprecord.Grant{Kind: setuprecord.MainRule, Name: method.Name}]:
 			failed = append(failed, fmt.Errorf("the binding rule that gives tasks their identity was deleted from auth method %s; "+
 				"create yours again, or run %s", method.Name, command))
 		}
 	}
 	return errors.Join(failed...)
+}
+
+// recordEdits notes an admin's restrictions, so that a repair does not lose them.
+func (c *controller) recordEdits(ctx context.Context) error {
+	if err := c.resources().RecordEdits(ctx, c.consul, c.partition); err != nil {
+		return fmt.Errorf("failed to record the edits of the auth method: %w", err)
+	}
+	return nil
 }

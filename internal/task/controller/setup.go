@@ -13,16 +13,57 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
-// recordTimeout bounds the write that records a change.
-const recordTimeout = 3 * time.Second
+const (
+	// recordTimeout bounds the write that records a change.
+	recordTimeout = 3 * time.Second
+	// maxPlans bounds the attempts in one round while other controllers change the record.
+	maxPlans = 8
+)
 
 // setUp creates the objects for logins that the record of the partition lacks. That is all of them at the first start and after the
 // servers have lost their data, those of a changed setting, and otherwise none.
 func (c *controller) setUp(ctx context.Context) error {
+	if err := c.announcePaths(ctx); err != nil {
+		return err
+	}
+	return c.withRecord(ctx, c.setUpRemaining)
+}
+
+// announcePaths notes the paths that the setup is about to add. If the controller crashes before it has recorded them, and its
+// successor has other settings, they are then removed like any former path.
+func (c *controller) announcePaths(ctx context.Context) error {
 	record, err := c.openRecord(ctx)
 	if err != nil {
 		return err
 	}
+	var paths []setuprecord.Grant
+	for _, g := range c.resources().Grants(c.taskRoles.Owner) {
+		if g.Kind == setuprecord.Path && !record.HasPath(g.Name, g.Value) {
+			g.Kind = setuprecord.FormerPath
+			paths = append(paths, g)
+		}
+	}
+	return c.record(ctx, record, nil, paths)
+}
+
+// withRecord calls work with the record of the partition. It begins anew if the record changes before one of the writes of work.
+func (c *controller) withRecord(ctx context.Context, work func(context.Context, setuprecord.Record) error) error {
+	matters := func(g setuprecord.Grant) bool {
+		return g.Owner == "" || g.Owner == c.taskRoles.Owner || g.Kind == setuprecord.Path
+	}
+	for attempt := 1; ; attempt++ {
+		record, err := c.openRecord(ctx)
+		if err != nil {
+			return err
+		}
+		err = work(aclsetup.WithRecord(ctx, c.partition, record, matters), record)
+		if !errors.Is(err, aclsetup.ErrRecordChanged) || attempt == maxPlans {
+			return err
+		}
+	}
+}
+
+func (c *controller) setUpRemaining(ctx context.Context, record setuprecord.Record) error {
 	want := c.resources()
 	remaining, settled, err := want.Remaining(ctx, c.consul, c.partition, c.taskRoles.Owner, record)
 	if err != nil {
@@ -34,9 +75,9 @@ func (c *controller) setUp(ctx context.Context) error {
 		settled, err = c.enableNamespaces(ctx, settled)
 	}
 	if err != nil {
-		return errors.Join(err, c.recordInPlace(ctx, record, want.Grants(c.taskRoles.Owner), setuprecord.Path))
+		return errors.Join(err, c.recordInPlace(ctx, record, want.Grants(c.taskRoles.Owner)))
 	}
-	return c.record(ctx, record, want.Grants(c.taskRoles.Owner), settled, setuprecord.Path)
+	return c.record(ctx, record, nil, settled)
 }
 
 func (c *controller) create(ctx context.Context, want aclsetup.Resources) error {
@@ -112,7 +153,13 @@ func (c *controller) record(
 			return nil // The servers have lost their data since the plan, so the next round begins anew.
 		}
 		record.Forget(isObsolete)
-		record.Add(settled...)
+		for _, g := range settled {
+			// The plan has relied on a path that another controller has since removed, so the next round has to add it.
+			isLost := g.Kind == setuprecord.Path && before.HasPath(g.Name, g.Value) && !record.HasPath(g.Name, g.Value)
+			if !isLost {
+				record.Add(g)
+			}
+		}
 		return nil
 	})
 	return err

@@ -37,6 +37,8 @@ type intent struct {
 
 	// trust has the entries that admit roles. due has those of settings that wait for an auth method.
 	trust, due map[entry]bool
+	// narrowed has the paths in whose place the admin has put a part of them.
+	narrowed map[entry]bool
 	// hasStarted has the kinds of controllers that have made their first start.
 	hasStarted map[controllerKind]bool
 }
@@ -45,7 +47,7 @@ type intent struct {
 type entry struct{ owner, listed, tagged, path string }
 
 func newIntent() *intent {
-	return &intent{trust: map[entry]bool{}, due: map[entry]bool{}, hasStarted: map[controllerKind]bool{}}
+	return &intent{trust: map[entry]bool{}, due: map[entry]bool{}, narrowed: map[entry]bool{}, hasStarted: map[controllerKind]bool{}}
 }
 
 func (in *intent) admits(account string, role iamRole) bool {
@@ -87,6 +89,7 @@ func (in *intent) deleteMethod() {
 	in.serviceRule, in.gatewayRule, in.catalog = nobody, nobody, nobody
 	in.readsKind = false
 	clear(in.trust)
+	clear(in.narrowed)
 }
 
 // story is a random history of a site, whose logins have to equal the intent after each step.
@@ -186,7 +189,12 @@ func (s *story) controllerStep() {
 		if s.random.IntN(3) == 0 {
 			s.crash()
 		}
-		s.step(name, s.restart)
+		s.step(name, func() {
+			s.restart()
+			for range formerPathDelay {
+				s.round()
+			}
+		})
 	default:
 		s.step("the servers lose their data", s.loseData)
 	}
@@ -217,7 +225,7 @@ func (s *story) entries() map[entry]bool {
 	return entries
 }
 
-// change lets the intent follow an edit of the settings. A former path stays trusted, as the manual says.
+// change lets the intent follow an edit of the settings.
 func (s *story) change(edit func()) {
 	before := s.entries()
 	edit()
@@ -232,9 +240,7 @@ func (s *story) change(edit func()) {
 			continue
 		}
 		delete(s.intent.due, e)
-		if e.path == "" {
-			delete(s.intent.trust, e)
-		}
+		delete(s.intent.trust, e)
 	}
 }
 
@@ -351,6 +357,7 @@ func (s *story) applySettings() {
 		in.hasStarted[set.kind] = true
 	}
 	if in.hasMethod {
+		maps.DeleteFunc(in.due, func(e entry, _ bool) bool { return in.narrowed[e] })
 		maps.Copy(in.trust, in.due)
 		clear(in.due)
 	}
@@ -462,6 +469,7 @@ func (s *story) trustChanges() (changes []adminChange) {
 		}
 		changes = append(changes, adminChange{name, true, func() {
 			s.editMethod(e.removeFrom)
+			s.intent.narrowed[e] = e.path != ""
 			delete(s.intent.trust, e)
 		}})
 	}

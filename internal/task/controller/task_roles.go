@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
+	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // pathARN returns the entry of BoundIAMPrincipalARNs for a path without outer slashes, in the account of an ECS cluster.
@@ -39,24 +40,32 @@ func withCluster(t taskrole.Trust, clusterARN, path string) taskrole.Trust {
 // removed role does not return with a restored snapshot or the late write of a former controller. It is not part of setUp: servers
 // reject it during an upgrade, which must not delay the cleanup.
 func (c *controller) syncTaskRoles(ctx context.Context) error {
-	if err := c.storeTaskRoles(ctx); err != nil {
+	if err := c.withRecord(ctx, c.storeTaskRoles); err != nil {
 		return fmt.Errorf("failed to apply %s and %s: %w", taskrole.ClusterVariable, taskrole.RolesVariable, err)
 	}
 	return nil
 }
 
-func (c *controller) storeTaskRoles(ctx context.Context) (err error) {
+func (c *controller) storeTaskRoles(ctx context.Context, record setuprecord.Record) error {
 	roles := c.taskRoles
-	roles.Record, err = c.openRecord(ctx)
-	if err != nil {
-		return err
-	}
+	roles.Record = record
 	plan, err := roles.Plan(ctx, c.consul, c.resources().Methods)
 	if err != nil {
 		return err
 	}
 	err = c.apply(ctx, plan)
 	return errors.Join(err, c.recordInPlace(ctx, roles.Record, c.taskRoleGrants(), setuprecord.Tagged, setuprecord.Listed))
+}
+
+// formerPathDelay is the number of rounds for which an unused path stays trusted; see aclsetup.FormerPaths.
+const formerPathDelay = 3
+
+// removeFormerPaths ends the trust in the paths that the controller's settings have lost.
+func (c *controller) removeFormerPaths(ctx context.Context) error {
+	if c.formerPaths == nil {
+		c.formerPaths = &aclsetup.FormerPaths{Partition: c.partition, Owner: c.taskRoles.Owner, Delay: formerPathDelay}
+	}
+	return c.formerPaths.Remove(ctx, c.consul, c.resources().Grants(c.taskRoles.Owner))
 }
 
 func (c *controller) taskRoleGrants() (grants []setuprecord.Grant) {

@@ -170,7 +170,7 @@ class Flow:
         self.write("ca.pem", "-----BEGIN CERTIFICATE-----\n" + "x" * 5000 + "\n-----END CERTIFICATE-----")
         self.write("gossip.key", "MDEyMzQ1Njc4OWFiY2RlZg==")
         for store in "secretsmanager", "ssm":
-            self.write("setup.hcl", 'accounts = ["%s"] token_ttl = "1h" secrets { store = "%s" ca_file = "ca.pem" gossip_key_file = "gossip.key" }' % (ACCOUNT, store))
+            self.write("setup.hcl", 'accounts = ["%s"] strict = false token_ttl = "1h" secrets { store = "%s" ca_file = "ca.pem" gossip_key_file = "gossip.key" }' % (ACCOUNT, store))
             for wanted, flags in (("create", []), ("Nothing to change", []), ("delete", ["-destroy"]), ("create", [])):
                 out = self.run("lictor", "setup", "-yes", *flags, "setup.hcl")
                 assert wanted in out, "%s %s: %s" % (store, wanted, out)

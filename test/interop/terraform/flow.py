@@ -47,16 +47,16 @@ PEER = 9500  # the same of a second cluster, as in resources/peering.tf
 
 # What the file of lictor setup can say. All are in one cluster, so each has names or a partition of its own.
 SETUPS = {
-    "least": 'accounts = ["123456789012"]',
+    "least": 'accounts = ["123456789012"] strict = false',
     "default_partition": """
-        accounts = ["123456789012"] partition = "default" client_policy = "documents" issuers = []
+        accounts = ["123456789012"] partition = "default" client_policy = "documents" issuers = [] strict = false
         names { client_method = "c" service_method = "s" client_policy = "c" client_role = "c" }""",
     "own_partition": """
         accounts = ["123456789012", "210987654321"] partition = "team-a" namespaces = true client_policy = "documents"
-        role_path = "/my.team/%{of}${all}/" token_ttl = "90m" single_use = true
+        role_path = "/my.team/%{of}${all}/" token_ttl = "90m" single_use = true strict = false
         region = "us-gov-east-1" secrets { prefix = "my.team/consul" ca_file = "ca.pem" https_ca_file = "ca.pem" gossip_key_file = "gossip ${key}" }""",
     "parameters": """
-        accounts = ["123456789012"] partition = "team-b"
+        accounts = ["123456789012"] partition = "team-b" strict = false
         secrets { store = "ssm" prefix = "/my.team/consul" ca_file = "ca.pem" gossip_key_file = "gossip ${key}" }""",
 }
 

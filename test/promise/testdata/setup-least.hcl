@@ -1,1 +1,2 @@
 accounts = ["123456789012"]
+strict   = false

@@ -100,6 +100,7 @@ func newAccessRun(t *testing.T, seed uint64) *accessRun {
 		}
 	}
 	r.file["roles"] = roleList{demoRoles + "web": {"web"}, demoRoles + "shared": {"api.shop", "mesh-gateway:db.shop"}}
+	r.file["client_agent_roles"] = []string{demoRoles + "web", demoRoles + "shared"}
 	r.setup(r.file, "-yes")
 	return r
 }

@@ -109,7 +109,7 @@ func TestPlane_PartitionKeepsIdentitiesOfMovedCluster(t *testing.T) {
 func TestPlane_FormerPartitionLosesTrust(t *testing.T) {
 	s := newSite(t, awslocal.Demo())
 	s.must(s.lead(controller.Embedded{ServerID: "a.lictor"}))
-	want := map[string]string{"default": s.grants("default")}
+	want := map[string]string{"default": strings.Replace(s.grants("default"), demoRoles+"consul-ecs/*", aclsetup.PlaceholderRole, 1)}
 	for _, partition := range []string{"", "team"} {
 		s.must(s.lead(controller.Embedded{
 			ServerID: "a.lictor", Partition: partition, PublishedConsulECS: []string{demoRoles + "a"},

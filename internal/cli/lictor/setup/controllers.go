@@ -72,6 +72,19 @@ func (f *SetupFile) addControllerTags(services *api.ACLAuthMethod) {
 	}
 }
 
+// controllerRules returns the binding rules that a controller with a management token would add.
+func (f *SetupFile) controllerRules() []api.ACLBindingRule {
+	if len(f.controllers().List) == 0 {
+		return nil
+	}
+	partition := f.controllerPartition()
+	rules := controller.Gateways(partition, f.Names.ServiceMethod).MoreRules
+	if partition != "" {
+		rules = append(rules, aclsetup.CrossNamespaceRule(partition, f.Names.ServiceMethod))
+	}
+	return rules
+}
+
 // withControllers adds the changes for controllers to the plan for tasks.
 func (f *SetupFile) withControllers(
 	ctx context.Context, client *api.Client, plan []aclsetup.Change, destroy bool,
@@ -87,11 +100,8 @@ func (f *SetupFile) withControllers(
 	if err != nil || len(c.List) == 0 {
 		return append(changes, plan...), err // removals edit an auth method that plan may delete
 	}
-	partition := f.controllerPartition()
-	want := controller.Gateways(partition, f.Names.ServiceMethod)
-	if partition != "" {
-		want.MoreRules = append(want.MoreRules, aclsetup.CrossNamespaceRule(partition, f.Names.ServiceMethod))
-	}
+	want := controller.Gateways(f.controllerPartition(), f.Names.ServiceMethod)
+	want.MoreRules = nil // see controllerRules
 	grants, err := want.Plan(ctx, client)
 	isPlanned := func(change aclsetup.Change) bool { return change.Kind == "partition" }
 	return append(plan, slices.DeleteFunc(append(grants, changes...), isPlanned)...), err

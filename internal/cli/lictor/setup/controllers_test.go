@@ -286,7 +286,7 @@ func TestControllers_OnlyTasksReadOtherNamespaces(t *testing.T) {
 		t.Error("the anonymous token reads the catalog")
 	}
 	for _, role := range []string{"api", "outsider"} {
-		if s.become(role); !finds(s.send(services, s.sign(""), "").SecretID) {
+		if s.become(role); !finds(s.send(services, s.sign(s.serverID()), "").SecretID) {
 			t.Errorf("a task with the role %s does not find the service of another namespace", role)
 		}
 	}

@@ -49,6 +49,9 @@ type SetupFile struct {
 	// The services that a role may log in as, by the role's ARN: `service` or `service.namespace`, with a prefix such as
 	// `mesh-gateway:` for a gateway. These roles need no tag, path or permission. If absent, the list stays; `{}` empties it.
 	Roles *map[string][]string `json:"roles"`
+	// The ARNs of those of `roles` whose tasks run a client agent. Only these may log in for an agent's token, which can write a node.
+	// If absent, the current ones stay while they are in `roles`; `[]` removes them.
+	ClientAgentRoles *[]string `json:"client_agent_roles"`
 	// The AWS region of the secrets. It also selects the AWS partition of the accounts, such as GovCloud or China. Default: that of your
 	// AWS configuration.
 	Region string `json:"region"`
@@ -59,13 +62,15 @@ type SetupFile struct {
 	// What a client agent's token may write: `own-node` (default) only the task's node, `any-node` (or `documents`) every node.
 	ClientPolicy string `json:"client_policy"`
 	// Bind the logins of tasks to this cluster, accept each only once, and let their tokens expire. The plan first lists the running
-	// tasks that might no longer log in. `false` undoes it. If absent, strict auth methods stay strict.
+	// tasks that might no longer log in. `false` undoes it. If absent, new auth methods are strict, and existing ones stay
+	// as they are. Required with `-terraform`.
 	// In a file without `accounts` and `roles` it changes only this, in the auth methods that exist.
 	Strict *bool `json:"strict"`
 	// The ARNs of the roles whose tasks run the published consul-ecs. Their logins are weaker: they need no server ID and can be
 	// replayed, and their tokens never expire. If absent, the current ones stay; `[]` removes them.
 	PublishedConsulECS *[]string `json:"published_consul_ecs"`
-	// The lifetime of login tokens, from `1m` to `24h`. Tasks renew their tokens. Default: no expiry, or `4h` with `strict`.
+	// The lifetime of login tokens, from `1m` to `24h`. Tasks renew their tokens. Default: the stored one; else `4h`, or no
+	// expiry with `strict = false`.
 	TokenTTL string `json:"token_ttl"`
 	// Accept each signed login request only once. `strict` includes this.
 	SingleUse *bool `json:"single_use"`
@@ -97,6 +102,7 @@ type SetupFile struct {
 	noTasks     bool // the file has only settings for others, so the objects for tasks stay as they are
 	onlyLogins  bool // see hasOnlyLogins
 	keepClients bool // the binding rules of client agents stay, if there are any
+	hasClients  bool // the file needs the auth method of client agents
 }
 
 // Secrets configures the secrets that tasks need to connect to the servers.
@@ -165,6 +171,7 @@ func (f *SetupFile) fill() {
 	}
 	f.regional = f.Region != ""
 	f.keepClients = f.Accounts == nil && f.ClientPolicy == ""
+	f.hasClients = len(f.accounts()) > 0 || len(valueOf(f.ClientAgentRoles)) > 0
 	set(&f.RolePath, aclsetup.DefaultRolePath)
 	set(&f.ClientPolicy, ownNode)
 	if f.ClientPolicy == anyNodeAlias {
@@ -201,6 +208,14 @@ func (f *SetupFile) check() error {
 	}
 	if err := f.trust().Validate(); err != nil {
 		return err
+	}
+	for _, arn := range valueOf(f.ClientAgentRoles) {
+		if !f.trust().Lists(arn) {
+			return fmt.Errorf("client_agent_roles: %q is not in roles: list it there, with its services", arn)
+		}
+	}
+	if f.ClientAgentRoles != nil && f.Roles == nil {
+		return errors.New("client_agent_roles: needs roles in the same file")
 	}
 	if !rolePath.MatchString(f.RolePath) {
 		return fmt.Errorf("role_path: %q must start and end with a slash", f.RolePath)

@@ -22,7 +22,7 @@ func (f *SetupFile) issuerNotes(ctx context.Context) (notes []string) {
 		return nil
 	}
 	notes = append(notes, "To log in with web identity tokens, task roles need this statement in their IAM policy: "+lictor.TokenStatement)
-	if f.ClientPolicy == ownNode {
+	if f.hasClients && f.ClientPolicy == ownNode {
 		notes = append(notes, "Logins with "+f.Names.ClientMethod+
 			` still use signed requests (sts:GetCallerIdentity) instead of web identity tokens: client_policy = "own-node" `+
 			`needs the task ID, which only a signed request proves. No action is needed.`)

@@ -74,6 +74,14 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 		return err
 	}
 
+	notes, err := aclsetup.KeepRestrictions(ctx, client, r.partition, record, removed)
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		command.Fprintf(env.Out, "! %s\n", note)
+	}
+
 	total := len(removed.Describe())
 	removed.Forget(func(g setuprecord.Grant) bool { return !r.selects(g) })
 	showRepair(env, cmp.Or(r.partition, tenancy.DefaultName), removed.Describe(), total)
@@ -96,12 +104,11 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 // showRepair prints the selected of total lines.
 func showRepair(env *command.Env, partition string, lines []string, total int) {
 	if total == 0 {
-		command.Fprintf(env.Out, "Nothing that a controller has set up in the partition %s was removed.\n", partition)
+		command.Fprintf(env.Out, "Nothing that a controller has set up in the partition %s needs a repair.\n", partition)
 		return
 	}
 	if len(lines) > 0 {
-		command.Fprintf(env.Out, "The controllers would add this to the partition %s again, WITHOUT your earlier edits.\n", partition)
-		fmt.Fprintln(env.Out, "To keep a selector, leave out that rule and create it yourself: see docs/ecs/controller.md#undo-a-removal.")
+		command.Fprintf(env.Out, "The controllers would add this to the partition %s again.\n", partition)
 		fmt.Fprintln(env.Out, "To keep a removal, leave out its line with -except or -only.")
 	}
 	for _, line := range lines {

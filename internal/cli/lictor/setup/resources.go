@@ -1,8 +1,10 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"unicode"
@@ -65,23 +67,42 @@ func (f *SetupFile) resources() aclsetup.Resources {
 		}
 	}
 	r := aclsetup.Resources{
-		Methods:   []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
-		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil, KeepList: f.Roles == nil},
-		Logins:    f.logins(), KeepTrusted: f.Accounts == nil,
+		Methods: []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
+		TaskRoles: &aclsetup.TaskRoles{
+			Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil, KeepList: f.Roles == nil,
+			ClientMethod: clients.Name, ClientRoles: f.ClientAgentRoles,
+		},
+		Logins: f.logins(), KeepTrusted: f.Accounts == nil, KeepPolicies: true, ServiceMethod: services.Name,
+		Rules: []api.ACLBindingRule{t.ServiceRule()}, MoreRules: f.controllerRules(),
 	}
 	if f.Partition != "" {
 		r.Partition = &api.Partition{Name: f.Partition}
 	}
+	f.addClients(&r, t)
+	return r
+}
+
+// addClients adds what the logins of client agents grant.
+func (f *SetupFile) addClients(r *aclsetup.Resources, t aclsetup.Tasks) {
+	if !f.hasClients {
+		r.OptionalMethod = t.Names.ClientMethod
+	}
+	if !f.hasClients && f.keepClients {
+		return
+	}
+
 	client, other := ownNodeRule(t), t.ClientRule()
 	if f.ClientPolicy == anyNode {
 		r.Policies, r.Roles = []api.ACLPolicy{t.ClientPolicy()}, []api.ACLRole{t.ClientRole()}
+		for _, t.Partition = range []string{"", cmp.Or(f.Partition, tenancy.DefaultName)} {
+			r.ReplacedRules = append(r.ReplacedRules, t.ClientPolicy().Rules)
+		}
 		client, other = other, client
 	}
-	r.Rules, r.Obsolete = []api.ACLBindingRule{client, t.ServiceRule()}, []api.ACLBindingRule{other}
-	if f.keepClients {
-		r.KeepRulesOf, r.Obsolete = clients.Name, nil
+	r.Rules = slices.Insert(r.Rules, 0, client)
+	if !f.keepClients {
+		r.Obsolete = []api.ACLBindingRule{other}
 	}
-	return r
 }
 
 // withTokenSettings adds the file's settings for tokens and signatures to an auth method.
@@ -110,7 +131,19 @@ func (f *SetupFile) terraform() string {
 		}
 		b.WriteString("}\n\n")
 	}
-	b.WriteString(terraformTrust(f.trust()))
+	labels := map[string]string{f.Names.ClientMethod: "clients", f.Names.ServiceMethod: "services"}
+	if r.OptionalMethod != "" {
+		r.Methods, r.Rules, r.Policies, r.Roles = r.Methods[1:], r.Rules[len(r.Rules)-1:], nil, nil
+	}
+	locals := map[string]string{}
+	b.WriteString(terraformTrust("task_roles", f.trust()))
+	for _, m := range r.Methods {
+		locals[m.Name] = "task_roles"
+		if trust := r.TaskRoles.In(m); !reflect.DeepEqual(trust.Roles, f.trust().Roles) && len(f.trust().Roles) > 0 {
+			locals[m.Name] = "client_roles"
+			b.WriteString(terraformTrust("client_roles", trust))
+		}
+	}
 	partition := ""
 	if f.Partition == tenancy.DefaultName {
 		partition = "partition = " + quote(f.Partition) // the default partition always exists, and cannot be destroyed
@@ -126,11 +159,10 @@ func (f *SetupFile) terraform() string {
 		block("consul_acl_role", "clients", "name = "+quote(role.Name), "description = "+quote(role.Description), partition,
 			"policies = [consul_acl_policy.clients.id]")
 	}
-	labels := []string{"clients", "services"}
-	for i, m := range r.Methods {
+	for _, m := range r.Methods {
 		m = r.Logins.NewMethod(m)
-		if !f.trust().IsEmpty() {
-			m.Config[taskrole.ConfigKey] = tfExpression("{ " + quote(owner) + " = local.task_roles }")
+		if !r.TaskRoles.In(m).IsEmpty() {
+			m.Config[taskrole.ConfigKey] = tfExpression("{ " + quote(owner) + " = local." + locals[m.Name] + " }")
 		}
 		lines := []string{
 			"name = " + quote(m.Name), "type = " + quote(m.Type), "description = " + quote(m.Description), partition,
@@ -142,14 +174,15 @@ func (f *SetupFile) terraform() string {
 		for _, rule := range m.NamespaceRules {
 			lines = append(lines, "namespace_rule {", "  selector = "+quote(rule.Selector), "  bind_namespace = "+quote(rule.BindNamespace), "}")
 		}
-		block("consul_acl_auth_method", labels[i], lines...)
+		block("consul_acl_auth_method", labels[m.Name], lines...)
 	}
-	for i, rule := range r.Rules {
+	for _, rule := range r.Rules {
+		label := labels[rule.AuthMethod]
 		name := quote(rule.BindName)
 		if rule.BindType == api.BindingRuleBindTypeRole {
 			name = "consul_acl_role.clients.name"
 		}
-		block("consul_acl_binding_rule", labels[i], "auth_method = consul_acl_auth_method."+labels[i]+".name",
+		block("consul_acl_binding_rule", label, "auth_method = consul_acl_auth_method."+label+".name",
 			"bind_type = "+quote(string(rule.BindType)), "bind_name = "+name, "description = "+quote(rule.Description), partition)
 	}
 	f.terraformPeople(block)
@@ -160,8 +193,8 @@ func (f *SetupFile) terraform() string {
 // tfExpression is Terraform code, which tfValue does not quote.
 type tfExpression string
 
-// terraformTrust returns the local value task_roles, with a line for each role; "" for an empty trust.
-func terraformTrust(t taskrole.Trust) string {
+// terraformTrust returns a local value, with a line for each role; "" for an empty trust.
+func terraformTrust(name string, t taskrole.Trust) string {
 	if t.IsEmpty() {
 		return ""
 	}
@@ -175,7 +208,7 @@ func terraformTrust(t taskrole.Trust) string {
 	if len(roles) > 0 {
 		lines = slices.Concat(lines, []string{"Roles = {"}, alignArguments(roles), []string{"}"})
 	}
-	return "locals {\n  task_roles = {\n" + indent(strings.Join(lines, "\n"), "    ") + "  }\n}\n\n"
+	return "locals {\n  " + name + " = {\n" + indent(strings.Join(lines, "\n"), "    ") + "  }\n}\n\n"
 }
 
 // alignArguments aligns the equals signs of consecutive arguments like terraform fmt.

@@ -144,7 +144,9 @@ func TestRoles_Model(t *testing.T) {
 			way, want := predict([]modelOwner{own, plane}, role, namespace, len(trusted) > 0)
 			if r.IntN(5) == 0 {
 				method, want = aclsetup.DefaultClientMethod, ""
-				if way, _ = predict([]modelOwner{own}, role, "", false); way != "" {
+				clients := own
+				clients.listed = nil
+				if way, _ = predict([]modelOwner{clients}, role, "", false); way != "" {
 					want = "default: node"
 				}
 			}
@@ -152,7 +154,8 @@ func TestRoles_Model(t *testing.T) {
 			calls := s.iamCalls()
 			got, err := s.login(method, role.arn(), namespace)
 			calls = s.iamCalls() - calls
-			if got != want || way == "list" && calls > 0 || way == "" && !strings.Contains(err.Error(), taskrole.ListAdvice) {
+			lacksAdvice := way == "" && method == aclsetup.DefaultServiceMethod && !strings.Contains(fmt.Sprint(err), taskrole.ListAdvice)
+			if got != want || way == "list" && calls > 0 || lacksAdvice {
 				t.Fatalf("seed %d, round %d: login with %s of %+v for %q = %q, %v, with %d calls to IAM; want %q by %q",
 					seed, round, method, role, namespace, got, err, calls, want, way)
 			}

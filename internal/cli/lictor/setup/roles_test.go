@@ -220,8 +220,8 @@ func TestRoles_ListWithoutIAM(t *testing.T) {
 	s.iamDown.Store(false)
 	s.wantLogin("api", "is not trusted") // a list alone opens no path
 	delete(roles, demoRoles+"no-getrole")
-	if out := s.setup(object{"roles": roles}, "-yes"); strings.Count(out, "\n") != 6 || !strings.Contains(out, "no-getrole is removed") {
-		t.Errorf("the plan should have only the removed role, for two auth methods:\n%s", out)
+	if out := s.setup(object{"roles": roles}, "-yes"); strings.Count(out, "\n") != 3 || !strings.Contains(out, "no-getrole is removed") {
+		t.Errorf("the plan should have only the removed role:\n%s", out)
 	}
 	s.wantLogin("no-getrole", "needs iam:GetRole on itself; to admit the role without either, list it")
 

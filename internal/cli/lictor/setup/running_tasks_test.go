@@ -9,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
 	"github.com/lictor/lictor/internal/model/access"
 	"github.com/lictor/lictor/internal/model/review"
 )
@@ -53,7 +52,7 @@ func TestReview_TokensOfUntrustedTasks(t *testing.T) {
 	s.setup(file, "-yes")
 	listed, tagged := []string{s.runTask("web", true), s.runTask("web", false)}, []string{s.runTask("shop", true), s.runTask("shop", false)}
 	lists := func(roles roleList) func() { return func() { s.setup(fileWithRoles(roles), "-yes") } }
-	selects := func(selector string) func() { return func() { s.editServiceRule("update", "-selector", selector) } }
+	selects := func(selector string) func() { return func() { s.setSelector(s.serviceRule(), selector) } }
 	for _, tc := range []struct {
 		name   string
 		change func()
@@ -76,6 +75,7 @@ func TestReview_TokensOfUntrustedTasks(t *testing.T) {
 				t.Errorf("%s: the access lacks the token %s", tc.name, accessor)
 			}
 		}
+		selects("")()
 		s.setup(file, "-yes")
 		s.wantNoDrift()
 	}
@@ -88,17 +88,16 @@ func TestPlan_RestoresLogins(t *testing.T) {
 	s.runTask("shop", true)
 
 	s.editServiceRule("update", "-selector", `entity_name == "api"`)
-	s.exec(shelltest.Arguments(t, s.review().Lines.Find(review.SetupDrift).Findings[0].Command)...)
-	s.wantLogin("web", "default: web")
-	s.setup(file, "-yes")
-
-	for _, edit := range [][]string{{"update", "-selector", `entity_name == "api"`}, {"delete"}, {"update", "-bind-name", "api"}} {
-		s.editServiceRule(edit[0], edit[1:]...)
-		if _, plan := s.planOf(fileWithRoles(roleList{})); !strings.Contains(plan, "web, task ") {
-			t.Errorf("after %q, a plan that unlists web does not name its task:\n%s", edit, plan)
-		}
-		if plan := s.setup(file, "-yes"); strings.Contains(plan, "might not log in") || strings.Contains(plan, "binding-rule delete") {
-			t.Errorf("after %q, the plan names tasks or suggests deleting the rule:\n%s", edit, plan)
-		}
+	if _, plan := s.planOf(file); !strings.Contains(plan, "web, task ") || strings.Contains(plan, "binding-rule update") {
+		t.Errorf("the plan should name the task that the selector excludes, and no command that erases it:\n%s", plan)
 	}
+
+	s.editServiceRule("delete")
+	if _, plan := s.planOf(fileWithRoles(roleList{})); !strings.Contains(plan, "web, task ") {
+		t.Errorf("a plan that unlists web does not name its task:\n%s", plan)
+	}
+	if plan := s.setup(file, "-yes"); strings.Contains(plan, "might not log in") {
+		t.Errorf("the plan that restores the rule names tasks:\n%s", plan)
+	}
+	s.wantLogin("web", "default: web")
 }

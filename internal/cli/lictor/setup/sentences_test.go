@@ -103,8 +103,9 @@ func TestReview_TasksAfterSetup(t *testing.T) {
 	}
 	for _, role := range []string{"web", "edge", "cart", "pay"} {
 		for _, method := range []string{serviceMethod, clientMethod} {
-			if _, login := r.prepareLogin(role, method, reviewedID); !r.succeeds(login) {
-				t.Errorf("the login of %s with %s fails", role, method)
+			want := method == serviceMethod || r.file["roles"].(roleList)[demoRoles+role] == nil
+			if _, login := r.prepareLogin(role, method, reviewedID); r.succeeds(login) != want {
+				t.Errorf("the login of %s with %s succeeds: %t, want %t", role, method, !want, want)
 			}
 		}
 	}

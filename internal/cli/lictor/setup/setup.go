@@ -28,10 +28,11 @@ const details = `FILE is in HCL or JSON. Set only what you need:
   role_path     = "/consul-ecs/"      # trust the roles at this IAM path
   cluster       = "prod"              # also trust roles with the tag lictor.cluster=prod, at any path
   roles         = { "ARN" = ["web"] } # also trust these roles as they are, for the listed services
+  client_agent_roles = ["ARN"]        # those of roles whose tasks run a client agent
   partition     = "team-a"            # put the tasks in this partition of the mesh
   namespaces    = true                # let a tag on the role select the task's namespace
   client_policy = "own-node"          # "any-node" (formerly "documents") lets a client agent write every node
-  strict        = true                # a login works once and only at these servers, and tokens expire
+  strict        = true                # a login works once and only here, and tokens expire; the default for new methods
   token_ttl     = "1h"                # lifetime of the tokens, which tasks renew
   issuers       = ["https://…"]       # token issuers, from aws iam enable-outbound-web-identity-federation
   admins        = ["ARN"]             # IAM roles for lictor login; also viewers, operators, namespace_operators
@@ -114,7 +115,7 @@ settings, shows what would change, and asks before it writes. You can run it aga
 					return err
 				}
 			}
-			plan, err := file.plan(ctx, &c, destroy)
+			plan, err := file.plan(ctx, env, &c, destroy)
 			if err == nil {
 				err = file.showUntrusted(ctx, env, &c, destroy)
 			}
@@ -162,6 +163,10 @@ func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 	if err := file.checkSecrets(); err != nil {
 		return err
 	}
+	if file.Strict == nil && !file.noTasks {
+		return errors.New("strict: required with -terraform, which does not read the cluster: set strict = true for new or strict auth " +
+			"methods, and strict = false to keep existing ones whose tokens never expire")
+	}
 	if (file.isStrict() || !file.people().IsEmpty()) && file.ServerID == "" {
 		return errors.New("server_id: required with -terraform, which does not read the cluster")
 	}
@@ -176,16 +181,21 @@ func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 }
 
 // plan compares the file with the cluster and the secrets.
-func (f *SetupFile) plan(ctx context.Context, c *lictor.Conn, destroy bool) ([]change, error) {
+func (f *SetupFile) plan(ctx context.Context, env *command.Env, c *lictor.Conn, destroy bool) ([]change, error) {
 	client, err := c.Open()
 	if err != nil {
 		return nil, err
 	}
-	compare := f.resources().Plan
+	var acls []aclsetup.Change
+	var notes []string
 	if destroy {
-		compare = f.resources().PlanDestroy
+		acls, err = f.resources().PlanDestroy(ctx, client)
+	} else {
+		acls, notes, err = f.resources().PlanWithNotes(ctx, client)
 	}
-	acls, err := compare(ctx, client)
+	for _, note := range notes {
+		command.Fprintf(env.Out, "! %s\n", note)
+	}
 	if err == nil {
 		acls, err = f.withControllers(ctx, client, acls, destroy)
 	}

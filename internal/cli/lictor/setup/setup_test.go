@@ -116,7 +116,7 @@ func TestResources_AWSPartition(t *testing.T) {
 		}
 		t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 		t.Setenv("AWS_REGION", tc.environment)
-		if err := os.WriteFile(file, []byte(`accounts = ["123456789012"] region = "`+tc.region+`"`), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(`accounts = ["123456789012"] strict = false region = "`+tc.region+`"`), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		var out, complaints bytes.Buffer

@@ -11,7 +11,7 @@ import (
 
 func (f *SetupFile) logins() *aclsetup.Logins {
 	return &aclsetup.Logins{
-		Owner: owner, Strict: f.Strict, StrictID: f.ServerID, TTL: f.ttl, SingleUse: f.SingleUse, KeepUnset: f.Accounts == nil,
+		Owner: owner, Strict: f.Strict, StrictIfNew: true, StrictID: f.ServerID, TTL: f.ttl, SingleUse: f.SingleUse,
 		PublishedConsulECS: valueOf(f.PublishedConsulECS), KeepPublished: f.PublishedConsulECS == nil,
 	}
 }

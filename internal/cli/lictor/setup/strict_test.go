@@ -150,7 +150,8 @@ func TestStrict_CapturedLogin(t *testing.T) {
 
 func TestStrict_ExistingCluster(t *testing.T) {
 	s := newPlaneSite(t, awslocal.Demo())
-	s.setup(demoFile(object{}), "-yes")
+	s.setup(demoFile(object{"strict": false}), "-yes")
+	s.setup(demoFile(object{}), "-plan")
 	s.control(taskrole.Trust{Cluster: "prod"})
 	s.wantWeaknesses(services, aclsetup.Unbound, aclsetup.Replayable, aclsetup.NoExpiry)
 	id := s.serverID()
@@ -231,6 +232,7 @@ func TestStrict_File(t *testing.T) {
 		`published_consul_ecs = ["web"]`:                  "published_consul_ecs: ",
 		`published_consul_ecs = ["` + demoRoles + `*/a"]`: "published_consul_ecs: ",
 		`strict = true`:                                   "server_id: required",
+		``:                                                "strict: required",
 	} {
 		f, err := parseSetup([]byte(accounts + text))
 		if err == nil {

@@ -16,12 +16,14 @@ import (
 func TestTerraform(t *testing.T) {
 	tier.In(t, "ci:long")
 	tests := []struct{ name, text string }{
-		{"least", `{"accounts": ["123456789012"]}`},
-		{"roles", `accounts = ["123456789012"] cluster = "prod"
+		{"least", `{"accounts": ["123456789012"], "strict": false}`},
+		{"roles", `accounts = ["123456789012"] cluster = "prod" strict = false
+client_agent_roles = ["arn:aws:iam::123456789012:role/Shop-TaskRole"]
 roles = {
   "arn:aws:iam::123456789012:role/Shop-TaskRole" = ["web", "api.shop"]
   "arn:aws:iam::210987654321:role/a.b/edge"      = ["api-gateway:edge"]
 }`},
+		{"list", `strict = true server_id = "a.lictor" roles = { "arn:aws:iam::123456789012:role/ci" = ["ci"] }`},
 		{"full", `
 accounts      = ["123456789012", "210987654321"]
 role_path     = "/consul-ecs/"
@@ -30,6 +32,7 @@ namespaces    = true
 client_policy = "any-node"
 token_ttl     = "1h"
 single_use    = true
+strict        = false
 names { client_method = "clients" }
 secrets {
   prefix = "my-consul"
@@ -38,7 +41,7 @@ secrets {
   gossip_key_file = "gossip.key"
 }`},
 		// This one has no resource that cannot be destroyed.
-		{"default", `accounts = ["123456789012"] partition = "default" region = "eu-central-1" secrets { ca_file = "ca.pem" }`},
+		{"default", `accounts = ["123456789012"] strict = false partition = "default" region = "eu-central-1" secrets { ca_file = "ca.pem" }`},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

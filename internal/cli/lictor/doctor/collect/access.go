@@ -245,14 +245,15 @@ func (c *Collector) testLogins(ctx context.Context) {
 	roles := f.TaskRoles()
 	for _, method := range slices.DeleteFunc(f.TaskMethods(), f.IsUnusedMethod) {
 		if f.TestsOwnLogin() {
-			if !add(c.testOwnLogin(ctx, method)) {
+			isUnused := len(roles) > 0 && f.IsUnusedBy(method, roles[0].Use)
+			if !isUnused && !add(c.testOwnLogin(ctx, method)) {
 				return
 			}
 			continue
 		}
 		for _, role := range roles {
 			isTrusted := !f.Distrusts(role.Role, role.Use.Partition) // a dry run with an identity assumes that
-			if isTrusted && !add(c.testRoleLogin(ctx, method, role)) {
+			if isTrusted && !f.IsUnusedBy(method, role.Use) && !add(c.testRoleLogin(ctx, method, role)) {
 				return
 			}
 		}

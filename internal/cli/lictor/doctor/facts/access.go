@@ -228,6 +228,17 @@ func (f *Facts) IsUnusedMethod(name string) bool {
 	return err == nil && !slices.ContainsFunc(members, func(m api.AgentMember) bool { return !m.IsConsulServer() })
 }
 
+// IsUnusedBy reports whether an auth method is that of client agents, and a listed role is not known to need it. A list admits a role
+// to that method only on request.
+func (f *Facts) IsUnusedBy(method string, use RoleUse) bool {
+	_, _, listed := f.Listing(use)
+	hasAgent := f.Own.Config != nil && !f.Own.Config.Dataplane
+	if use.Deployment != nil {
+		hasAgent = !use.Deployment.Config.Dataplane
+	}
+	return method == f.Options.ClientMethod && listed && !hasAgent
+}
+
 // TestsOwnLogin reports whether the login is tested with the credentials of this machine, and not with the attributes of roles.
 func (f *Facts) TestsOwnLogin() bool { return f.ChecksOwnRole() && len(f.ECS.Deployments) == 0 }
 

@@ -111,9 +111,14 @@ func methodConfig(r report, f *facts.Facts, m *facts.Method) {
 	for _, role := range taskRoles {
 		switch r := r.aboutRole(role.Use); {
 		case role.Use.Partition != f.Partitions.Login: // the role logs in with another auth method
+		case f.IsUnusedBy(m.Name, role.Use):
 		case config.Policy.Admits(role.ARN, role.Tags) == taskrole.Denied:
 			v := values{"method": m.Name, "trusted": trustedBy(&config), "arn": role.ARN}
-			r.addWithRemedy(finding.AuthMethodDistrustsRole, v, config.Policy.Advice(role.ARN, role.Tags))
+			remedy := config.Policy.Advice(role.ARN, role.Tags)
+			if _, _, listed := f.Listing(role.Use); listed {
+				remedy = "its task has a client agent, so list the role in roles and in client_agent_roles of the file of lictor setup"
+			}
+			r.addWithRemedy(finding.AuthMethodDistrustsRole, v, remedy)
 		case f.Roles.Permissions[role.Name].Value().CannotReadItself && len(config.WebIdentityIssuers) == 0:
 			r.add(finding.AuthMethodNeedsGetRole, values{"method": m.Name, "role": role.Name, "policy": getRolePolicy(role.ARN)})
 		default:

@@ -9,11 +9,21 @@ locals {
   }
 }
 
+locals {
+  client_roles = {
+    Cluster  = "prod"
+    Accounts = ["arn:aws:iam::123456789012:root"]
+    Roles = {
+      "arn:aws:iam::123456789012:role/Shop-TaskRole" = ["web", "api.shop"]
+    }
+  }
+}
+
 resource "consul_acl_auth_method" "clients" {
   name        = "iam-ecs-client-token"
   type        = "aws-iam"
   description = "AWS IAM auth method for ECS client tokens"
-  config_json = jsonencode({ BoundIAMPrincipalARNs = ["arn:aws:iam::123456789012:role/consul-ecs/*"], EnableIAMEntityDetails = true, LeaseMetaKey = "consul.hashicorp.com/task-id", SingleUseTokens = false, TaskRoles = { "lictor setup" = local.task_roles } })
+  config_json = jsonencode({ BoundIAMPrincipalARNs = ["arn:aws:iam::123456789012:role/consul-ecs/*"], EnableIAMEntityDetails = true, LeaseMetaKey = "consul.hashicorp.com/task-id", SingleUseTokens = false, TaskRoles = { "lictor setup" = local.client_roles } })
 }
 
 resource "consul_acl_auth_method" "services" {
