@@ -182,10 +182,15 @@ func TestImport_ReplacedObjects(t *testing.T) {
 				"Config":{"BoundIAMPrincipalARNs":["arn:aws:iam::111111111111:role/%s"]}}`, name)
 			f.must(t, "PUT", "acl/binding-rule", `{"AuthMethod":"iam","BindType":"service","BindName":%q}`, name)
 		}
-		const note = "(service ops) of the new cluster also applies to arn:aws:iam::111111111111:role/app"
-		m.run(t, "consul", 1, note) // before the confirmation
-		m.run(t, "consul -yes", 0, note)
-		m.run(t, "consul -plan", 0, note)
+		m.from.must(t, "PUT", "kv/early", "1")
+		m.run(t, "consul -yes", 1, "nothing was written", "own auth method iam", "service ops to arn:aws:iam::111111111111:role/app",
+			"service app to arn:aws:iam::111111111111:role/ops")
+		m.to.expect(t, "acl/auth-method/iam", "!role/app")
+		m.to.must(t, "DELETE", "acl/auth-method/iam", "")
+		m.run(t, "consul -yes", 0, "+ key early")
+		m.from.must(t, "PUT", "acl/binding-rule", `{"AuthMethod":"iam","BindType":"service","BindName":"later"}`)
+		m.run(t, "consul -yes", 0)
+		m.to.expect(t, "acl/binding-rules", `"app"`, `"later"`, `!"ops"`)
 	})
 	t.Run("node with another ID", func(t *testing.T) {
 		for _, n := range []int{2, 3} {

@@ -1,7 +1,6 @@
 package importconsul
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,7 +45,6 @@ func (p *plan) adopt() {
 	if len(candidates) == 0 {
 		return
 	}
-	byID := func(a, b *object) int { return cmp.Compare(a.id, b.id) }
 	var duplicates []*object
 	for _, o := range p.wanted {
 		if key, ok := o.controllerKey(); ok && p.existing[o.ref] == nil && candidates[key] != nil {

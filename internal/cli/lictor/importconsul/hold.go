@@ -67,7 +67,7 @@ func (h *holds) waits(c *change) bool {
 		return h.linked[c.ref] && h.restricts(c.ref)
 	case h.unsure && (c.sign == create || c.kind == kindPolicy && h.names == nil): // its checks need that list
 		return true
-	case c.kind == kindBindingRule && slices.ContainsFunc(h.acls, c.mayBind):
+	case c.kind == kindBindingRule && slices.ContainsFunc(h.acls, c.mayBind): // another object may have the name
 		return true
 	}
 	return c.parent != nil && h.refs[*c.parent] || h.reaches(c.object)
@@ -80,12 +80,6 @@ func (h *holds) reaches(o *object) bool {
 		links = append(links, ref{kindNamespaceDefaults, o.scope.PartitionRoot(), o.scope.Namespace})
 	}
 	return slices.ContainsFunc(links, func(link ref) bool { return h.refs[link] || h.wanted[link] != nil && h.reaches(h.wanted[link]) })
-}
-
-// mayBind reports whether a binding rule can give the name of o, which another object may have in the new cluster.
-func (c *change) mayBind(o *object) bool {
-	name := c.content.text("BindName")
-	return c.content.text("BindType") == kindNames[o.kind] && (strings.EqualFold(name, o.name) || strings.Contains(name, "${"))
 }
 
 // dependsOn reports whether a change of a config entry or an intention must not be made before the write of o.

@@ -157,6 +157,8 @@ type object struct {
 	intention *intention
 }
 
+func byID(a, b *object) int { return cmp.Compare(a.id, b.id) }
+
 // origin is where an object was read.
 type origin struct {
 	list location

@@ -282,5 +282,4 @@ func (p *plan) findLocal(secret string) {
 			p.local = append(p.local, o.String()+": not in the old cluster")
 		}
 	}
-	p.noteMerges()
 }

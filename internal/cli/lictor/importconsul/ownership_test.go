@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 func emptyPlan() *plan {
@@ -68,41 +67,6 @@ func TestFindDeletions_KeptAuthMethod(t *testing.T) {
 	p.findDeletions([]*object{addObject(p.existing, kindAuthMethod, "m", nil)})
 	if want := "login tokens stay valid"; !strings.Contains(fmt.Sprint(p.notes), want) {
 		t.Errorf("notes = %q, want %q", p.notes, want)
-	}
-}
-
-func TestFindLocal_MergedMethod(t *testing.T) {
-	const (
-		oldRule = "binding rule old (service app) of the old cluster also applies to role/ops"
-		newRule = "binding rule new (service pay) of the new cluster also applies to role/app"
-	)
-	for _, tc := range []struct {
-		name, method, role, service string
-		want                        []string
-	}{
-		{"different rules", "m", "role/ops", "pay", []string{newRule, oldRule}},
-		{"placeholder", "m", aclsetup.PlaceholderRole, "pay", []string{newRule}},
-		{"equal roles", "m", "role/app", "pay", nil},
-		{"equal rules", "m", "role/ops", "app", nil},
-		{"two controllers", aclsetup.DefaultServiceMethod, "role/ops", "app", nil},
-	} {
-		add := func(objects map[ref]*object, id, role, service string) {
-			addObject(objects, kindAuthMethod, tc.method, fields{"Type": "aws-iam", "Config": map[string]any{"BoundIAMPrincipalARNs": []any{role}}})
-			addObject(objects, kindBindingRule, id, fields{"ID": id, "AuthMethod": tc.method, "BindType": "service", "BindName": service})
-		}
-		p := emptyPlan()
-		add(p.wanted, "old", "role/app", "app")
-		add(p.existing, "new", tc.role, tc.service)
-		p.adopt()
-		p.claim()
-		p.findLocal("")
-		matches := len(p.notes) == len(tc.want)
-		for _, want := range tc.want {
-			matches = matches && strings.Contains(fmt.Sprint(p.notes), want)
-		}
-		if !matches {
-			t.Errorf("%s: notes = %q, want %q", tc.name, p.notes, tc.want)
-		}
 	}
 }
 

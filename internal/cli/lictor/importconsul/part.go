@@ -46,7 +46,7 @@ func entryParts(entry fields) (parts []*part, rest fields) {
 
 // methodParts returns the parts of an auth method, and the rest. Controllers and lictor setup share the methods for IAM roles.
 func methodParts(method fields) (parts []*part, rest fields) {
-	if method.text("Type") != "aws-iam" {
+	if method.text("Type") != typeIAM {
 		return nil, method
 	}
 	names := []string{"MaxTokenTTL", "NamespaceRules", "TokenLocality", "TokenNameFormat"}

@@ -49,7 +49,6 @@ type plan struct {
 	changes  []*change
 	notes    []string // objects that are left out or left alone
 	local    []string // what the new cluster has besides the old one's objects
-	merges   []string // the notes about merged auth methods, which also precede a confirmation
 	locks    []string
 	refused  []refusal // objects that are not imported until the operator acts
 	held     []refusal // objects that are left alone because of a doubtful response
@@ -285,6 +284,7 @@ func (p *plan) findWrites() error {
 		}
 	}
 	var stops []string
+	merge := newMerge(p)
 	for _, o := range p.wanted {
 		if o.kind == kindKey && o.name == heldLock {
 			p.locks = append(p.locks, o.String())
@@ -302,6 +302,9 @@ func (p *plan) findWrites() error {
 		}
 		if other := names[o.nameRef()]; other != nil && v == (verdict{}) {
 			v.stop = fmt.Sprintf("the name conflicts with %s in the new cluster: rename or delete one of them", other)
+		}
+		if v == (verdict{}) {
+			v.stop = merge.check(o)
 		}
 		if _, known := p.record.rows[o.key()]; known && v != (verdict{}) && p.replacesToken(o) {
 			p.changes = append(p.changes, &change{sign: remove, object: existing})
@@ -326,7 +329,6 @@ var errConflict = errors.New("these objects would behave differently in the new 
 
 // addWrite plans the write of an object that is missing or different in the new cluster, unless the difference was made there.
 func (p *plan) addWrite(o, existing *object) {
-	row := p.record.rows[o.key()]
 	switch {
 	case existing == nil:
 		holder := o.holder()
@@ -334,7 +336,7 @@ func (p *plan) addWrite(o, existing *object) {
 		p.changes = append(p.changes, &change{sign: create, object: o, implied: implied})
 	case o.isNamespaceManagement(): // after an interruption, it has the full rules of a new namespace
 		p.changes = append(p.changes, &change{sign: update, object: o})
-	case row.Synced == o.digest && row.Pending == digest{}:
+	case p.keepsLocalEdit(o):
 		p.notes = append(p.notes, o.String()+": changed in the new cluster, so that version is kept; "+
 			"a later change in the old cluster will overwrite it")
 	case existing.kind == kindKey && existing.name == heldLock:
@@ -344,6 +346,12 @@ func (p *plan) addWrite(o, existing *object) {
 	default:
 		p.changes = append(p.changes, &change{sign: update, object: o, cas: existing.index})
 	}
+}
+
+// keepsLocalEdit reports whether o differs between the clusters only because it was changed in the new one.
+func (p *plan) keepsLocalEdit(o *object) bool {
+	row := p.record.rows[o.key()]
+	return p.existing[o.ref] != nil && row.Synced == o.digest && row.Pending == digest{}
 }
 
 // order sorts the changes and the report. Writes come before deletions, except those of tokens: a deleted deny rule must not be

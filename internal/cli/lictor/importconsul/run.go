@@ -105,10 +105,6 @@ func (o *options) run(ctx context.Context, env *command.Env, i *importer) error 
 func (o *options) printPlan(out *printer, p *plan) {
 	if out.changes(p.changes); len(p.changes) == 0 {
 		out.printf("Nothing to change.\n")
-	} else if !o.yes && !o.planOnly { // the report comes only after the confirmation
-		for _, note := range p.merges {
-			out.printf("! %s\n", note)
-		}
 	}
 }
 
