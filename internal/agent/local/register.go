@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
@@ -87,10 +88,8 @@ func (s *State) checkExtensions(item *serviceItem) error {
 
 // mayRegister checks the permissions for the services in the definition.
 func (s *State) mayRegister(caller acl.Caller, d *ServiceDefinition) error {
-	for _, name := range d.instance(d.Scope).Owners() {
-		if err := caller.Require(d.Scope, acl.ServiceWrite, name); err != nil {
-			return err
-		}
+	if err := operation.RequireRegistration(caller, d.Scope, d.instance(d.Scope)); err != nil {
+		return err
 	}
 	if d.Connect != nil && d.Connect.SidecarService != nil {
 		side := *d.Connect.SidecarService

@@ -344,7 +344,11 @@ func (r *Resolver) compileCaller(secret logging.Secret, a *operation.ResolveResp
 	}
 	authorizer := acl.Compile(own, defaults, acl.Defaults{Allow: r.DefaultPolicyAllow})
 	authorizer.Key = a.Key
-	return acl.Caller{AccessorID: a.AccessorID, Token: token, Authorizer: authorizer}, nil
+	caller := acl.Caller{AccessorID: a.AccessorID, Token: token, Authorizer: authorizer}
+	if a.GatewayNeedsMeshWrite {
+		caller.GatewayNeedsMeshWrite = func() bool { return true }
+	}
+	return caller, nil
 }
 
 func parseGrants(in []operation.ResolvedGrant) ([]acl.Grant, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -90,6 +91,28 @@ func TestResolver_TTL(t *testing.T) {
 		}
 		if err := may(t, r, "s", acl.AgentWrite); err == nil || !strings.Contains(err.Error(), "accessor-s") {
 			t.Errorf("more than the rules say: %v", err)
+		}
+	})
+}
+
+// The servers tell a client agent which tokens need mesh:write for a mesh gateway.
+func TestResolver_MeshGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := serverstest.New(t)
+		const service = `service "edge" { policy = "write" }`
+		c.Set("static", service)
+		c.Set("task", service).GatewayNeedsMeshWrite = true
+		c.Set("gateway", service+` mesh = "write"`).GatewayNeedsMeshWrite = true
+		r, stop := newConnectedResolver(t, c, DownExtendCache)
+		defer stop()
+		for secret, allowed := range map[logging.Secret]bool{"static": true, "task": false, "gateway": true} {
+			caller, err := r.Resolve(t.Context(), secret)
+			if err == nil {
+				err = operation.RequireRegistration(caller, tenancy.Default, &catalog.Service{Kind: catalog.KindMeshGateway, Service: "edge"})
+			}
+			if (err == nil) != allowed {
+				t.Errorf("SAFETY: the registration of a mesh gateway by %s = %v, want allowed = %t", secret.Reveal(), err, allowed)
+			}
 		}
 	})
 }

@@ -3,6 +3,8 @@
 package httpserver_test
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -41,6 +43,52 @@ func TestCVE_2021_38698_ProxyForAnotherService(t *testing.T) {
 				t.Errorf("with both permissions: %d %s", rec.Code, rec.Body)
 			}
 		})
+	}
+}
+
+// A mesh gateway of any name gets the connections of other services.
+func TestAttack_TaskAsMeshGateway(t *testing.T) {
+	tier.In(t, "ci:long")
+	w := routestest.NewWorld(t)
+	w.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"127.0.0.1"}`, nil)
+	w.Must("PUT", "/v1/acl/policy", `{"Name":"gateway","Rules":"mesh = \"write\""}`, nil)
+	w.Must("PUT", "/v1/acl/auth-method", `{"Name":"ecs","Type":"aws-iam","Config":{"Password":"open"}}`, nil)
+	w.Must("PUT", "/v1/acl/binding-rule", `{"AuthMethod":"ecs","BindType":"service","BindName":"web"}`, nil)
+	w.Must("PUT", "/v1/acl/binding-rule", `{"AuthMethod":"ecs","BindType":"policy","BindName":"gateway","Selector":"entity_name==edge"}`, nil)
+	logIn := func(role string) string {
+		var token struct{ SecretID string }
+		response := w.Call("POST", "/v1/acl/login", `{"AuthMethod":"ecs","BearerToken":"`+role+`:open"}`)
+		if err := json.Unmarshal(response.Body.Bytes(), &token); err != nil {
+			t.Fatalf("login of %s: %s", role, response.Body)
+		}
+		return token.SecretID
+	}
+	task, gateway, static := logIn("web"), logIn("edge"), w.Token("static", `service "web" { policy = "write" }`)
+
+	for target, body := range map[string]string{
+		"/v1/catalog/register":       `{"Node":"n","SkipNodeUpdate":true,"Service":{"ID":%q,"Service":"web","Kind":%q,"Port":1}}`,
+		"/v1/txn":                    `[{"Service":{"Verb":"set","Node":"n","Service":{"ID":%q,"Service":"web","Kind":%q,"Port":1}}}]`,
+		"/v1/agent/service/register": `{"ID":%q,"Name":"web","Kind":%q,"Address":"127.0.0.1","Port":1}`,
+	} {
+		for _, c := range []struct {
+			name, token, id, kind string
+			denied                bool
+		}{
+			{name: "a task as a new gateway", token: task, id: "new", kind: "mesh-gateway", denied: true},
+			{name: "a task as its service", token: task, id: "own"},
+			{name: "a task with another kind for its instance", token: task, id: "own", kind: "mesh-gateway", denied: true},
+			{name: "a task as a terminating gateway", token: task, id: "out", kind: "terminating-gateway"},
+			{name: "a login with mesh:write", token: gateway, id: "edge", kind: "mesh-gateway"},
+			{name: "a task in place of that gateway", token: task, id: "edge", kind: "mesh-gateway", denied: true},
+			{name: "a static token", token: static, id: "static", kind: "mesh-gateway"},
+		} {
+			index := w.Raft.Index
+			response := w.Call("PUT", target, fmt.Sprintf(body, c.id, c.kind), "X-Consul-Token: "+c.token)
+			denied := strings.Contains(response.Body.String(), "lacks permission 'mesh:write'") && w.Raft.Index == index
+			if denied != c.denied || (response.Code == http.StatusOK) == c.denied {
+				t.Errorf("SAFETY: %s, %s = %d %s, want denied = %t", target, c.name, response.Code, response.Body, c.denied)
+			}
+		}
 	}
 }
 

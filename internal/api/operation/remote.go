@@ -58,6 +58,7 @@ func (r *Resolver) describe(secret logging.Secret) (*ResolveResponse, error) {
 	answer := &ResolveResponse{
 		AccessorID: t.AccessorID, Description: t.Description, CreateTime: &t.CreateTime, Scope: t.Scope, ExpirationTime: t.ExpirationTime,
 		AuthMethod: t.AuthMethod, Key: r.authorizerKey(all.key()), Index: max(applied, tx.LastWrite()),
+		GatewayNeedsMeshWrite: gatewayNeedsMeshWrite(tx, t),
 	}
 	if answer.Grants, err = resolvedGrants(all.own); err != nil {
 		return nil, err

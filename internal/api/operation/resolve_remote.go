@@ -23,6 +23,8 @@ type ResolveResponse struct {
 	Scope          tenancy.Scope
 	ExpirationTime *time.Time `json:",omitempty"`
 
+	GatewayNeedsMeshWrite bool `json:",omitempty"` // see acl.Caller
+
 	Grants        []ResolvedGrant // from the token's policies, roles and identities
 	DefaultGrants []ResolvedGrant // from its namespace, used where Grants have no matching rule
 	Key           string          // acl.Authorizer.Key

@@ -260,6 +260,9 @@ func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret
 		caller:      acl.Caller{AccessorID: t.AccessorID, Token: t, Authorizer: p.authorizer, Uses: uses},
 		permissions: p, rights: rights, stateVersion: tx.Version(),
 	}
+	if t.AuthMethod != "" { // reading the list is expensive, and few callers need the result
+		c.caller.GatewayNeedsMeshWrite = func() bool { return gatewayNeedsMeshWrite(r.Store.Read(), t) }
+	}
 	r.cache(tx, c)
 	return c.caller, nil
 }

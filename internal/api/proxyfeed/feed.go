@@ -175,7 +175,7 @@ func (f *Feed) newSnapshot() (*proxycfg.Snapshot, error) {
 	if now.Identity() == "" {
 		return nil, proxycfg.ErrNoProxy
 	}
-	if err := f.caller.Require(now.Scope, acl.ServiceWrite, now.Identity()); err != nil {
+	if err := operation.RequireProxy(f.caller, now); err != nil {
 		return nil, err
 	}
 	if f.authorized == nil || !reflect.DeepEqual(f.authorized, now) {

@@ -85,7 +85,7 @@ func (v *View) MeshGateways(partition string) (*proxycfg.Endpoints, error) {
 		}
 		var found *proxycfg.Endpoints
 		gateway := configentry.Service{Name: names[i].Name, Scope: names[i].Scope}
-		if found, err = v.Catalog.DirectEndpoints(v.caller, v.tx, v.ws, v.refs, gateway); err == nil {
+		if found, err = v.Catalog.MeshGatewayEndpoints(v.caller, v.tx, v.ws, v.refs, gateway); err == nil {
 			out.List, out.Index, out.Hidden = append(out.List, found.List...), max(out.Index, found.Index), out.Hidden || found.Hidden
 		}
 	}

@@ -35,6 +35,10 @@ type Proxies struct {
 		Endpoints(
 			caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, refs *refcache.Refs, s configentry.Service, subset configentry.ResolverSubset,
 		) (*proxycfg.Endpoints, error)
+		// MeshGatewayEndpoints is DirectEndpoints for the instances that are mesh gateways.
+		MeshGatewayEndpoints(
+			caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, refs *refcache.Refs, s configentry.Service,
+		) (*proxycfg.Endpoints, error)
 		// DirectEndpoints is Endpoints for where the service itself listens, outside the mesh.
 		DirectEndpoints(
 			caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, refs *refcache.Refs, s configentry.Service,

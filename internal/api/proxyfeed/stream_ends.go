@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -59,13 +60,14 @@ func (f *Feed) streamEnd() proxycfg.StreamEnd {
 		return end
 	}
 	caller, err := f.Resolver.Refresh(f.Store.Read(), nil, acl.Caller{Token: f.token})
+	caller.Uses = nil // this check is not a use of the token
 	switch {
 	case errors.Is(err, acl.ErrNotFound):
 		end.Denial = proxycfg.TokenInvalid
 		end.AuthMethod = f.token.AuthMethod
 		end.AuthMethodScope.Partition = f.token.Partition
 		end.AuthMethodScope.Namespace = cmp.Or(f.token.AuthMethodNamespace, tenancy.DefaultName)
-	case err == nil && !caller.Authorizer.Allowed(s.Scope, acl.ServiceWrite, s.Identity()):
+	case err == nil && operation.RequireProxy(caller, s) != nil:
 		end.Denial = proxycfg.PermissionMissing
 	}
 	return end

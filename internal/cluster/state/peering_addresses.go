@@ -81,6 +81,9 @@ func (tx *Tx) GatewayHealth(ws memdb.WatchSet, partition, tag string) (addresses
 			return nil, false, err
 		}
 		for _, g := range gateways {
+			if g.Kind != catalog.KindMeshGateway { // the kind of a name is only that of its last registration
+				continue
+			}
 			address, err := tx.taggedAddress(ws, g, tag)
 			if err != nil {
 				return nil, false, err

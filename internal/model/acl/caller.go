@@ -33,6 +33,9 @@ type Caller struct {
 	Uses       *Uses       // records permission checks; nil records nothing
 	Unverified bool        // a client agent could not look up the token, and applies its down policy
 
+	// GatewayNeedsMeshWrite reports whether the caller needs mesh:write to be a mesh gateway. It is nil for static tokens, which do not.
+	GatewayNeedsMeshWrite func() bool
+
 	// PermissionChecked is set to true by the first permission check of the request. The HTTP and gRPC layers provide the variable,
 	// to find operations without a check.
 	PermissionChecked *atomic.Bool

@@ -20,3 +20,12 @@ func (t *Token) ClaimedTask() string {
 	id, _, _ := strings.Cut(rest, `"`)
 	return strings.ToLower(id)
 }
+
+// Entity returns the name of the IAM role or user in the Principal of t.
+func (t *Token) Entity() string {
+	first, name, _ := strings.Cut(strings.TrimSuffix(t.Principal, ")"), " (") // see people.Entity.Principal
+	if strings.HasPrefix(name, "IAM ") {
+		return first
+	}
+	return name
+}

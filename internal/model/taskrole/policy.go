@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
 // Way is the reason why a role may log in.
@@ -48,6 +50,22 @@ func NewPolicy(bound []string, owners map[string]Trust) (*Policy, error) {
 		}
 	}
 	return p, nil
+}
+
+// ListedIn returns the listed roles in the Config of an auth method; none if that is invalid.
+func ListedIn(config map[string]any) []Entry {
+	var decoded struct {
+		TaskRoles map[string]Trust
+		Others    map[string]any `mapstructure:",remain"`
+	}
+	if authmethod.DecodeConfig(config, &decoded) != nil {
+		return nil
+	}
+	policy, err := NewPolicy(nil, decoded.TaskRoles)
+	if err != nil {
+		return nil
+	}
+	return policy.Entries()
 }
 
 // list adds the services of entry to those of its role.

@@ -38,7 +38,7 @@ type Deregistration struct {
 var errNoNode = errs.New(errs.Invalid, "Must provide node")
 
 // Register creates or replaces the node, service and checks in r. Changes of the node or its checks need node:write, a
-// service or its checks service:write on the service, and a proxy also service:write on its destination. An invalid
+// service or its checks service:write on the service, and a proxy also what operation.RequireRegistration requires. An invalid
 // registration returns errs.Invalid.
 func (e *Catalog) Register(ctx context.Context, caller acl.Caller, r Registration) error {
 	if r.Node.Node == "" {
@@ -143,10 +143,8 @@ func (r *Registration) authorize(g *operation.CheckedState, caller acl.Caller) e
 		return err
 	}
 	if s := r.Service; s != nil {
-		for _, name := range s.Owners() {
-			if err := caller.Require(r.Scope, acl.ServiceWrite, name); err != nil {
-				return err
-			}
+		if err := operation.RequireRegistration(caller, r.Scope, s); err != nil {
+			return err
 		}
 		old, err := g.Instance(r.Scope, r.Node.Node, s.ID)
 		if err != nil {

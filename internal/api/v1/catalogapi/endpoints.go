@@ -52,6 +52,14 @@ func (e *Catalog) DirectEndpoints(
 	return e.endpointsOf(ws, refs, configentry.ResolverSubset{}, &view{Find: &Find{Scope: s.Scope, Name: s.Name}, caller: caller, tx: tx})
 }
 
+// MeshGatewayEndpoints is DirectEndpoints for the instances that are mesh gateways. Other instances of the name need less permission.
+func (e *Catalog) MeshGatewayEndpoints(
+	caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, refs *refcache.Refs, s configentry.Service,
+) (*proxycfg.Endpoints, error) {
+	gateways := configentry.ResolverSubset{Filter: `Service.Kind == "` + string(catalog.KindMeshGateway) + `"`}
+	return e.endpointsOf(ws, refs, gateways, &view{Find: &Find{Scope: s.Scope, Name: s.Name}, caller: caller, tx: tx})
+}
+
 func (e *Catalog) endpointsOf(
 	ws memdb.WatchSet, refs *refcache.Refs, subset configentry.ResolverSubset, v *view,
 ) (*proxycfg.Endpoints, error) {

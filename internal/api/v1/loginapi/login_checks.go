@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -122,14 +123,15 @@ func (c *LoginChecks) expiresSoon(t registeredTask) bool {
 	return len(t.tokens) > 0 && !slices.ContainsFunc(t.tokens, func(token *acl.Token) bool { return !token.Expired(soon) })
 }
 
-// lostPermission reports whether the last login of a task may not act as its service, as after a change of its role's tags.
+// lostPermission reports whether the last login of a task may not run its proxy, as after a change of its role's tags.
 func (c *LoginChecks) lostPermission(tx *state.Tx, t registeredTask) bool {
 	for _, token := range t.tokens {
-		if hasIdentity(token, t.proxy) {
+		if hasIdentity(token, t.proxy) && t.proxy.Kind != catalog.KindMeshGateway {
 			return false
 		}
 		caller, err := c.Resolver.Refresh(tx, nil, acl.Caller{Token: token})
-		if err != nil || caller.Authorizer.Allowed(t.proxy.Scope, acl.ServiceWrite, t.proxy.Identity()) {
+		caller.Uses = nil // this check is not a use of the token
+		if err != nil || operation.RequireProxy(caller, &t.proxy.Service) == nil {
 			return false
 		}
 		if token.ProvenTask != "" { // any task can claim the ID of another

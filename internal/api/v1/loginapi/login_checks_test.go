@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -184,5 +185,25 @@ func TestRunningTasks(t *testing.T) {
 				t.Errorf("TokenExpiry = %s, want %s", got[0].TokenExpiry, want)
 			}
 		})
+	}
+}
+
+// A mesh gateway without mesh:write gets no configuration, so callers have to use the others.
+func TestLoginChecks_MeshGateway(t *testing.T) {
+	for rules, critical := range map[string]bool{`mesh = "write"`: false, `mesh = "read"`: true} {
+		c := newTaskCluster(t)
+		c.Policy(tenancy.Default, "gateway", rules)
+		c.Rule(authmethod.BindingRule{AuthMethod: "ecs", BindType: "policy", BindName: "gateway"})
+		c.wantLogin(true)
+		gateway := catalog.Service{
+			Kind: catalog.KindMeshGateway, ID: "proxy", Service: "web", Scope: tenancy.Default,
+			Meta: map[string]string{"task-id": taskID, "task-arn": "arn:aws:ecs:us-east-1:" + awslocal.DemoAccount + ":task/shop/" + taskID},
+		}
+		c.Propose(fsm.Register{
+			Node: catalog.Node{Node: ecsNode, Address: taskIP, Scope: tenancy.Default}, Instance: &catalog.Instance{Service: gateway},
+		})
+		if got := c.critical(""); got != critical {
+			t.Errorf("with %s: critical = %t, want %t", rules, got, critical)
+		}
 	}
 }
