@@ -46,6 +46,7 @@ type Result struct {
 	// The fields below leave out the default policy.
 	Tasks      []finding.Finding      // what tasks can write beyond their needs
 	Privileges []Privilege            // for the task roles that only AWS knows
+	TaskRoles  []string               // the ARNs of the roles that auth methods for tasks name, or have lately admitted
 	Tokens     map[string]TokenAccess // by accessor
 }
 
@@ -120,7 +121,7 @@ func Derive(f Facts) (Result, error) {
 		d.DefaultAllow = false
 		clear(d.compiled)
 	}
-	result.Tasks, result.Privileges = d.queryTasks(methods, logins)
+	d.queryTasks(methods, logins, &result)
 	result.Tokens = d.tokenAccess()
 	return result, d.err
 }

@@ -88,13 +88,36 @@ func (q *taskQuery) taskRoles() []*taskRole {
 	}
 	seen := map[principalKey]bool{}
 	for _, t := range q.Tokens {
-		key := principalKey{t.Scope, t.AuthMethodNamespace, t.AuthMethod, entityOf(t), isOfUser(t)}
+		key := principalKey{t.Scope, t.AuthMethodNamespace, t.AuthMethod, t.Entity(), isOfUser(t)}
 		if key.entity != "" && !key.user && !seen[key] {
 			seen[key] = true
 			q.addHolder(roles, t)
 		}
 	}
 	return slices.SortedFunc(maps.Values(roles), func(a, b *taskRole) int { return cmp.Compare(a.arn, b.arn) })
+}
+
+// admittedRoles returns the roles that the methods of services and client agents name, and those that they admit by a stored response
+// of IAM. Unlike taskRoles, it assumes no role's account.
+func (q *taskQuery) admittedRoles() (arns []string) {
+	for _, m := range q.methods {
+		if !q.forTasks[m] || m.Type != typeIAM || purposeOf(m.Method) == forController {
+			continue
+		}
+		for _, p := range m.principals() {
+			arns = append(arns, p.who)
+		}
+		for _, e := range q.IAMEntities {
+			if m.trust.Admits(e.ARN, e.Tags) != taskrole.Denied {
+				arns = append(arns, e.ARN)
+			}
+		}
+	}
+	slices.Sort(arns)
+	return slices.DeleteFunc(slices.Compact(arns), func(arn string) bool {
+		_, isRole := taskrole.ParseRole(arn)
+		return !isRole
+	})
 }
 
 // addTrusted adds the roles that a method for tasks admits.
@@ -145,7 +168,7 @@ func (q *taskQuery) addHolder(roles roleSet, t *acl.Token) {
 		if !hasUnknown(l.principal.name) || !q.forTasks[l.method] || l.method.Type != typeIAM || !l.method.hasIssued(t) {
 			continue
 		}
-		role := roles.add(roleIn(l.principal.who, entityOf(t)))
+		role := roles.add(roleIn(l.principal.who, t.Entity()))
 		// A token can outlast the response of IAM, and a web identity token needs none. Then any pattern can have admitted the role.
 		if _, listed := l.method.trust.Listed(role.arn); !listed && !role.hasResponse {
 			role.patterns = union(role.patterns, []string{l.principal.who})

@@ -25,8 +25,8 @@ type taskQuery struct {
 	findings []finding.Finding
 }
 
-// queryTasks returns the findings, and what a task would get with a role that the servers do not know as a task's.
-func (d *deriver) queryTasks(methods []*method, logins []*login) ([]finding.Finding, []Privilege) {
+// queryTasks sets the fields of result that are about tasks.
+func (d *deriver) queryTasks(methods []*method, logins []*login, result *Result) {
 	q := &taskQuery{
 		deriver: d, methods: methods, all: logins, forTasks: map[*method]bool{},
 		byRule: map[*authmethod.BindingRule]excess{}, possibly: map[*authmethod.BindingRule]excess{},
@@ -39,7 +39,9 @@ func (d *deriver) queryTasks(methods []*method, logins []*login) ([]finding.Find
 	q.checkTokens(roles)
 	q.checkRoles(roles)
 	q.checkIssuers()
-	return q.findings, q.privileges()
+	result.Tasks = q.findings
+	result.Privileges = q.privileges()
+	result.TaskRoles = q.admittedRoles()
 }
 
 func (m *method) bindsService() bool {
@@ -220,7 +222,7 @@ func (q *taskQuery) checkTokens(roles []*taskRole) {
 	}
 	reported := map[string]bool{}
 	for _, t := range q.Tokens {
-		own := byName[strings.ToLower(entityOf(t))]
+		own := byName[strings.ToLower(t.Entity())]
 		if t.Task() == "" || !q.isOfTask(t) && len(own) == 0 {
 			continue
 		}
@@ -253,7 +255,7 @@ func (q *taskQuery) tokenExcess(t *acl.Token) excess {
 
 	n := needs{gateway: cmp.Or(q.ProxyKinds[t.Task()], gatewayByRole(links)), controller: len(services) == 0}
 	n.ownsNode = func(name string) bool {
-		entity := strings.ToLower(entityOf(t))
+		entity := strings.ToLower(t.Entity())
 		return strings.Contains(name, t.Task()) || entity != "" && strings.Contains(name, entity)
 	}
 	extra, _ := n.split(t.Scope, permissions)

@@ -26,7 +26,7 @@ func (d *deriver) tokens(logins []*login) (entries []Entry, stale []finding.Find
 		var problem finding.Code
 		var values finding.Values
 		if t.AuthMethod != "" {
-			key := principalKey{t.Scope, t.AuthMethodNamespace, t.AuthMethod, entityOf(t), isOfUser(t)}
+			key := principalKey{t.Scope, t.AuthMethodNamespace, t.AuthMethod, t.Entity(), isOfUser(t)}
 			if own[key] == nil {
 				own[key] = d.loginsOf(t, logins)
 			}
@@ -110,7 +110,7 @@ func tokenProblem(t *acl.Token, links []link, logins []*login, task taskrole.Run
 
 // loginsOf returns the logins that the principal of t can have. Those of a pattern are derived again with the principal's name.
 func (d *deriver) loginsOf(t *acl.Token, logins []*login) (own []*login) {
-	name := entityOf(t)
+	name := t.Entity()
 	for _, l := range logins {
 		if !l.isOf(t) {
 			continue
@@ -144,17 +144,8 @@ func (l *login) isOf(t *acl.Token) bool {
 	if !l.method.hasIssued(t) || l.scope != t.Scope {
 		return false
 	}
-	name := entityOf(t)
+	name := t.Entity()
 	return name == "" || canEqual(l.principal.name, name)
-}
-
-// entityOf returns the name of the IAM role or user in the Principal of t.
-func entityOf(t *acl.Token) string {
-	first, name, _ := strings.Cut(strings.TrimSuffix(t.Principal, ")"), " (") // see people.Entity.Principal
-	if strings.HasPrefix(name, "IAM ") {
-		return first
-	}
-	return name
 }
 
 // missing returns the links that l cannot obtain. Someone who was promoted keeps a token with a lower built-in role.

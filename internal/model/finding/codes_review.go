@@ -331,6 +331,16 @@ var (
 		What:   "can also be assumed by {principals}",
 		Remedy: "remove all principals except ecs-tasks.amazonaws.com from the role's trust policy",
 	})
+	ListedRoleMissing = defineReview(Definition{
+		Code: "listed-role-missing", Severity: Error,
+		What:   "is listed, but IAM has no such role, so whoever creates one of that name can log in",
+		Remedy: "remove it from the list of roles, or create the role",
+	})
+	AccountRolesNotReviewed = defineReview(Definition{
+		Code: "account-roles-not-reviewed", Severity: Skipped, Unknown: true,
+		What:   "cannot read the trust policies of its task roles: {error}",
+		Remedy: "use AWS credentials of this account with iam:GetRole",
+	})
 	ProxyOutsideECS = defineReview(Definition{
 		Code: "proxy-outside-ecs", Severity: Skipped, Unknown: true,
 		What:   "its proxy is not registered as an ECS task",

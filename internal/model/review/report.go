@@ -24,6 +24,7 @@ type Report struct {
 
 	Access        []access.Entry     `json:",omitempty"` // who can obtain which access
 	Privileges    []access.Privilege `json:",omitempty"` // what a task would get with a role that the servers do not know as a task's
+	TaskRoles     []string           `json:",omitempty"` // ARNs of roles that auth methods for tasks name, or have admitted in 7 days
 	RevokedPeople []string           `json:",omitempty"` // names under which no login succeeds, whatever Access has for their role
 }
 

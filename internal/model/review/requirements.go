@@ -73,7 +73,7 @@ func Requirements() Lines {
 		{ID: LoginExceptions, Requirement: "No role is exempt from strict logins"},
 		{ID: TrustedRoles, Requirement: "No aws-iam auth method trusts all roles or users of an AWS account"},
 		{ID: SharedRoles, Requirement: "No task role is listed for several services, or used by several registered ones"},
-		{ID: AssumeRole, Requirement: "Only ECS can assume the role of a registered task"},
+		{ID: AssumeRole, Requirement: "Only ECS can assume a task role that is listed, has logged in lately, or has a registered task"},
 		{ID: TaskLogins, Requirement: "Registered tasks are configured to log in with their IAM role"},
 		{ID: TaskTLS, Requirement: "The mesh containers of registered tasks are configured to verify the servers with TLS"},
 		{ID: TaskSecrets, Requirement: "By their names, no variable, flag or secret of a registered task has a token, " +
@@ -94,7 +94,7 @@ func Requirements() Lines {
 func Manual() []string {
 	return []string{
 		"whether the accounts, roles and people in the list of access are the right ones: lictor setup -plan compares them with its file",
-		"who may assume the roles of people, and task roles without a running task; the agents' recovery tokens",
+		"who may assume the roles of people; the agents' recovery tokens",
 		"who may create, tag or pass task roles, and the issuers of other auth methods",
 		"who may read the cluster's secrets and snapshots, open a shell in a server, or sign with the root's key",
 		"encryption of disks and buckets, a copy of the audit log, alarms, and the servers' network and rate limits",

@@ -127,6 +127,7 @@ func (r *request) checkAccess(f access.Facts) {
 	}
 	r.report.Access = result.Entries
 	r.report.Privileges = result.Privileges
+	r.report.TaskRoles = result.TaskRoles
 	r.tokens = result.Tokens
 	for _, excess := range result.Tasks {
 		r.Add(excess, review.TaskTokens)

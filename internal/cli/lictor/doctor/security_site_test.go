@@ -17,6 +17,9 @@ import (
 	"testing"
 	"time"
 
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/api/v1/reviewapi"
@@ -173,6 +176,21 @@ func (s *secureSite) method(ttl string, changes object) {
 	}
 	maps.Copy(config, changes)
 	s.put("/v1/acl/auth-method"+inShop, object{"Name": uuid.New(), "Type": "aws-iam", "MaxTokenTTL": ttl, "Config": config})
+}
+
+// createRole creates a role under the trusted path, which principal may assume.
+func (s *secureSite) createRole(name string, principal object) {
+	s.t.Helper()
+	config, err := awsconfig.LoadDefaultConfig(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	statement := object{"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": principal}
+	trust, _ := json.Marshal(object{"Version": "2012-10-17", "Statement": statement})
+	input := &iam.CreateRoleInput{RoleName: &name, Path: new("/consul-ecs/"), AssumeRolePolicyDocument: new(string(trust))}
+	if _, err := iam.NewFromConfig(config).CreateRole(s.t.Context(), input); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s *secureSite) entry(kind, name string, fields object) {

@@ -8,6 +8,8 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -27,6 +29,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/review"
@@ -169,10 +172,10 @@ var mutations = map[review.ID][]mutation{
 	review.TrustedRoles:    {addsMethod(object{"BoundIAMPrincipalArns": []string{demoRole + "*"}})},
 	review.SharedRoles: {
 		deploys(service{role: "web"}),
-		addsMethod(object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "both": []string{"a", "b"}}}}}),
+		addsMethod(object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "api": []string{"a", "b"}}}}}),
 		func(s *secureSite) {
 			for _, name := range []string{"a", "b"} {
-				s.method("1h", object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "both": []string{name}}}}})
+				s.method("1h", object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "api": []string{name}}}}})
 			}
 		},
 	},
@@ -347,6 +350,70 @@ func TestSecurity_AcceptanceIsBound(t *testing.T) {
 			grow()
 			s.want(review.NotMet, ids, "-accept", bound)
 			s.want(review.Accepted, ids, "-accept", released)
+		})
+	}
+}
+
+// Whoever may assume a role can log in with it, whether or not it has a task.
+func TestSecurity_RoleWithoutATask(t *testing.T) {
+	const account = "arn:aws:iam::" + awslocal.DemoAccount + ":root"
+	lists := func(arn string) mutation {
+		return addsMethod(object{"TaskRoles": object{"setup": object{"Roles": object{arn: []string{"job"}}}}})
+	}
+	hasLoggedIn := func(s *secureSite) {
+		s.method("1h", object{"LeaseMetaKey": "task"})
+		entity := authmethod.IAMEntity{Key: "job", ARN: demoRole + "consul-ecs/job", Path: "/consul-ecs/", Time: time.Now()}
+		s.write(func(tx *state.Tx) error { return tx.PutIAMEntity(entity) })
+	}
+	for _, c := range []struct {
+		name      string
+		principal object // of the role job; nil if it does not exist
+		admit     mutation
+		status    review.Status
+		subject   string
+	}{
+		{name: "only ECS", principal: object{"Service": inspect.TasksPrincipal}, admit: lists(demoRole + "job"), status: review.Met},
+		{name: "the account", principal: object{"AWS": account}, admit: lists(demoRole + "job"), status: review.NotMet, subject: "job"},
+		{
+			name: "another account", principal: object{"Service": inspect.TasksPrincipal, "AWS": "arn:aws:iam::999999999999:root"},
+			admit: lists(demoRole + "job"), status: review.NotMet, subject: "job",
+		},
+		{name: "a listed role does not exist", admit: lists(demoRole + "job"), status: review.NotMet, subject: "job"},
+		{
+			name: "a role of another account", admit: lists("arn:aws:iam::999999999999:role/web"),
+			status: review.NotChecked, subject: "999999999999",
+		},
+		{
+			name: "trusted by its ARN", principal: object{"AWS": account}, status: review.NotMet, subject: "job",
+			admit: addsMethod(object{"BoundIAMPrincipalArns": []string{demoRole + "consul-ecs/job"}, "LeaseMetaKey": "task"}),
+		},
+		{name: "has logged in by its path", principal: object{"AWS": account}, admit: hasLoggedIn, status: review.NotMet, subject: "job"},
+		{name: "has logged in, and was deleted", admit: hasLoggedIn, status: review.Met},
+		{
+			name: "IAM fails", principal: object{"AWS": account}, status: review.NotChecked, subject: "job",
+			admit: func(s *secureSite) {
+				lists(demoRole + "job")(s)
+				server := httptest.NewServer(http.NotFoundHandler())
+				s.t.Cleanup(server.Close)
+				s.t.Setenv("AWS_ENDPOINT_URL_IAM", server.URL)
+			},
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSecureSite(t)
+			s.put("/v1/catalog/deregister?partition=east", object{"Node": "prod"})
+			if c.principal != nil {
+				s.createRole("job", c.principal)
+			}
+			c.admit(s)
+			var ids []review.ID
+			if c.status != review.Met {
+				ids = []review.ID{review.AssumeRole}
+			}
+			found := s.want(c.status, ids).Find(review.AssumeRole).Findings
+			if c.subject != "" && (len(found) != 1 || found[0].Subject != c.subject) {
+				t.Errorf("assume-role has %+v, want one finding about %s", found, c.subject)
+			}
 		})
 	}
 }

@@ -3,9 +3,9 @@ package collect
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -43,12 +43,45 @@ func (c *Collector) ReadReview(ctx context.Context, region string) {
 			return methods, err
 		})
 	}
+	r.TaskRoles = knownRoles(r.Methods, report.TaskRoles)
 	c.readRegistered(ctx, report.Proxies, region)
+	for _, role := range r.TaskRoles {
+		if c.Facts.AWS.IsOf(role.Account) {
+			c.readRole(ctx, role.Name)
+		}
+	}
 	for _, p := range report.Privileges {
 		if role, isRole := taskrole.ParseRole(p.Who); isRole && c.Facts.AWS.IsOf(role.Account) {
 			c.readRole(ctx, role.Name)
 		}
 	}
+}
+
+// knownRoles returns the roles that methods list, and the others of a report. 0.7.0 requires the former: its reports have no roles.
+func knownRoles(methods map[string]facts.Read[[]facts.Read[*api.ACLAuthMethod]], reported []string) (roles []facts.KnownRole) {
+	seen := map[string]bool{}
+	add := func(role taskrole.Role, listed bool) {
+		if key := role.Account + strings.ToLower(role.Name); !seen[key] {
+			seen[key] = true
+			roles = append(roles, facts.KnownRole{Role: role, Listed: listed})
+		}
+	}
+	for _, partition := range methods {
+		for _, method := range partition.Value() {
+			if method.Value() == nil { // the review reports its error
+				continue
+			}
+			for _, entry := range taskrole.ListedIn(method.Value().Config) {
+				add(entry.Role, true)
+			}
+		}
+	}
+	for _, arn := range reported {
+		if role, isRole := taskrole.ParseRole(arn); isRole {
+			add(role, false)
+		}
+	}
+	return roles
 }
 
 // readRegistered reads the tasks of proxies. It starts from the catalog, so it includes no task of another mesh, and lists none.
@@ -65,7 +98,7 @@ func (c *Collector) readRegistered(ctx context.Context, proxies []review.Proxy, 
 		r.Proxies[cluster] = append(r.Proxies[cluster], p)
 		region = cmp.Or(region, cluster.Region)
 	}
-	if len(r.Proxies) > 0 {
+	if len(r.Proxies) > 0 || len(r.TaskRoles) > 0 {
 		c.identify(ctx, region, "")
 	}
 
@@ -93,8 +126,8 @@ func (c *Collector) readRegistered(ctx context.Context, proxies []review.Proxy, 
 
 // tasksOf returns the tasks of proxies. ECSClient.DescribeTasks would drop their overrides.
 func (c *Collector) tasksOf(ctx context.Context, cluster facts.ECSCluster, proxies []review.Proxy) (all []facts.RegisteredTask, err error) {
-	if a := &c.Facts.AWS; !a.IsOf(cluster.Account) {
-		return nil, cmp.Or(a.Region.Err(), a.Caller.Err(), fmt.Errorf("the credentials are those of %s", a.Caller.Value()))
+	if err := c.Facts.AWS.CheckAccount(cluster.Account); err != nil {
+		return nil, err
 	}
 	var arns []string
 	for _, p := range proxies {

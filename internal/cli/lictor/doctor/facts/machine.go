@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -84,6 +85,14 @@ func (a *AWS) Identified() bool { return a.Caller.Err() == nil }
 
 // IsOf reports whether the credentials are known to be of an account.
 func (a *AWS) IsOf(account string) bool { return strings.Contains(a.Caller.Value(), "::"+account+":") }
+
+// CheckAccount returns why the credentials cannot read an account, nil if they are of it.
+func (a *AWS) CheckAccount(account string) error {
+	if a.IsOf(account) {
+		return nil
+	}
+	return cmp.Or(a.Region.Err(), a.Caller.Err(), fmt.Errorf("the credentials are those of %s", a.Caller.Value()))
+}
 
 // RoleARN returns the ARN of a role. A name is in the account of the credentials, and gets no path.
 func (a *AWS) RoleARN(nameOrARN string) string {

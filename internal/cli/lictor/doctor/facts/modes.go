@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/review"
+	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
 // Move has the facts of -move. Its tasks are in Facts.ECS, and their security groups in Facts.Network.
@@ -41,6 +42,13 @@ type Review struct {
 	Proxies    map[ECSCluster][]review.Proxy
 	Tasks      map[ECSCluster]Read[[]RegisteredTask] // without the stopped ones
 	EC2        map[ECSCluster]Read[inspect.Network]
+	TaskRoles  []KnownRole // each once, with or without a task
+}
+
+// KnownRole is a task role that the servers know.
+type KnownRole struct {
+	taskrole.Role
+	Listed bool
 }
 
 // ECSCluster is the ECS cluster in the ARN of a task.

@@ -22,6 +22,7 @@ import (
 
 var methodLines = []review.ID{
 	review.LoginBinding, review.LoginReplay, review.LoginExpiry, review.LoginExceptions, review.TrustedRoles, review.SharedRoles,
+	review.AssumeRole,
 }
 
 // weaknessLines has the line and the finding for each weakness.

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lictor/lictor/internal/cli/awscreds"
+	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/plural"
@@ -70,10 +72,7 @@ func reviewCluster(f *facts.Facts, lines review.Lines, c facts.ECSCluster) (task
 		return tasks
 	}
 
-	if errors.Is(err, awscreds.ErrNoCredentials) {
-		err = inspect.WhyNoCredentials(err) // each task repeats it
-	}
-	values := finding.Values{"cluster": c.Name, "error": inspect.Describe(err), review.Extent: c.Name}
+	values := finding.Values{"cluster": c.Name, "error": describeAccountError(err), review.Extent: c.Name}
 	for _, p := range f.Review.Proxies[c] {
 		lines.Report(finding.ClusterTasksNotReviewed, c.Account, values, proxyLines(p)...)
 	}
@@ -93,19 +92,53 @@ func reviewRoles(f *facts.Facts, lines review.Lines, tasks []reviewedTask) {
 		if names := inspect.Unique(services[role]); len(names) > 1 && !listed {
 			lines.Report(finding.RoleUsedBySeveral, role, finding.Values{"services": fmt.Sprintf("%q", names)}, review.SharedRoles)
 		}
-		var principals []string
-		stored, err := f.Roles.IAM[role].Get()
-		if err == nil {
-			_, principals, err = inspect.TrustedPrincipals(stored.TrustPolicy)
+		reviewTrustPolicy(f, lines, role)
+	}
+	examined := len(services) + reviewRolesWithoutTasks(f, lines, slices.Collect(maps.Keys(services)))
+	lines.Examined(plural.Count(examined, "role"), review.AssumeRole)
+	lines.Examined("the lists of auth methods, and "+plural.Count(len(services), "role")+" of tasks", review.SharedRoles)
+}
+
+// reviewRolesWithoutTasks reviews the known roles that are not among those of tasks, and returns their number in this account.
+func reviewRolesWithoutTasks(f *facts.Facts, lines review.Lines, ofTasks []string) (examined int) {
+	for _, role := range f.Review.TaskRoles {
+		if err := f.AWS.CheckAccount(role.Account); err != nil {
+			values := finding.Values{"error": describeAccountError(err)}
+			lines.Report(finding.AccountRolesNotReviewed, role.Account, values, review.AssumeRole) // Conclude removes the repeated ones
+			continue
 		}
-		if err != nil {
-			lines.Report(finding.TrustPolicyNotReviewed, role, finding.Values{"error": inspect.Describe(err)}, review.AssumeRole)
-		} else if len(principals) > 0 {
-			lines.Report(finding.RoleNotOnlyForTasks, role, finding.Values{"principals": fmt.Sprintf("%q", principals)}, review.AssumeRole)
+		if slices.ContainsFunc(ofTasks, func(name string) bool { return strings.EqualFold(name, role.Name) }) {
+			continue
+		}
+		examined++
+		if !lictor.IsErrorCode(f.Roles.IAM[role.Name].Err(), "NoSuchEntity") {
+			reviewTrustPolicy(f, lines, role.Name)
+		} else if role.Listed {
+			lines.Report(finding.ListedRoleMissing, role.Name, nil, review.AssumeRole)
 		}
 	}
-	lines.Examined(plural.Count(len(services), "role"), review.AssumeRole)
-	lines.Examined("the lists of auth methods, and "+plural.Count(len(services), "role")+" of tasks", review.SharedRoles)
+	return examined
+}
+
+func reviewTrustPolicy(f *facts.Facts, lines review.Lines, role string) {
+	var principals []string
+	stored, err := f.Roles.IAM[role].Get()
+	if err == nil {
+		_, principals, err = inspect.TrustedPrincipals(stored.TrustPolicy)
+	}
+	if err != nil {
+		lines.Report(finding.TrustPolicyNotReviewed, role, finding.Values{"error": inspect.Describe(err)}, review.AssumeRole)
+	} else if len(principals) > 0 {
+		lines.Report(finding.RoleNotOnlyForTasks, role, finding.Values{"principals": fmt.Sprintf("%q", principals)}, review.AssumeRole)
+	}
+}
+
+// describeAccountError returns why an account was not read, in few words, since several findings repeat it.
+func describeAccountError(err error) string {
+	if errors.Is(err, awscreds.ErrNoCredentials) {
+		err = inspect.WhyNoCredentials(err)
+	}
+	return inspect.Describe(err)
 }
 
 // reviewPrivileges adds the task roles that only AWS knows: those of tasks that do not log in, and those that are tagged as a service.
