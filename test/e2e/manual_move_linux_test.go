@@ -43,7 +43,7 @@ const pipelineSettings = `{"kind": "sidecar", "server_addr": "https://server.lic
 const (
 	preparePlan = `…
 + service-intentions stock (mesh/service-intentions/stock.hcl)
-    ! stock switches from enforce to audit mode: every caller will get through
+    ! stock switches from enforce to audit mode: every caller without an exact denial will get through
 …
 Changes applied: 4.
 `
@@ -159,12 +159,21 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
 	m.nextPrints("lictor apply -owner import", enforcePlan)
 	m.awaitPath("mesh")
-	m.nextPrints("consul intention audit", "…\nstock is in audit mode: calls that the intentions deny are allowed and counted.\n")
+	const denial = `{ Name = "job", Action = "deny" },`
+	m.edit("mesh/service-intentions/stock.hcl", "Sources = [", "Sources = ["+denial)
+	m.run("lictor apply -owner import mesh")
+	m.nextPrints("consul intention audit", "…\nThese exact denials stay in effect:\n  job => stock (deny)\n…\n"+
+		"stock is in audit mode: calls without an exact denial are allowed and counted.\n")
+	m.edit("mesh/service-intentions/stock.hcl", denial, "")
+	m.edit("mesh/service-intentions/stock.hcl", `"enforce"`, `"audit"`)
+	m.next("lictor apply -owner import")
+	m.expect("consul intention check job stock", "Allowed\n…")
 	m.edit("names/proxy-defaults.hcl", "{ Name", "# { Name")
 	m.run(names)
 	m.awaitPath("old")
 
 	m.edit("names/proxy-defaults.hcl", "# { Name", "{ Name")
+	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
 	m.edit("mesh/service-intentions/web.hcl", `"audit"`, `"enforce"`)
 	m.run(names + "lictor apply -owner import mesh")
 	m.awaitPath("mesh")

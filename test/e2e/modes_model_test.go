@@ -49,8 +49,9 @@ func (m *modeModel) audits(destination string) bool {
 }
 
 func (m *modeModel) allows(source, destination string) bool {
-	_, _, allowed := m.rule(source, destination)
-	return allowed || m.audits(destination)
+	from, to, allowed := m.rule(source, destination)
+	isExact := from == source && to == destination
+	return allowed || m.audits(destination) && !isExact
 }
 
 // change applies a change to an entry, which exists only while it has a source or a mode.

@@ -251,8 +251,8 @@ func (m *auditedMesh) drawRules(to string) {
 	if byRequest { // proxies have the provider from the start
 		sources[0] = named("nobody", object{"Permissions": []object{{"Action": "allow", "HTTP": object{"PathPrefix": "/"}, "JWT": jwt}}})
 	}
-	if exact {
-		sources = append(sources, named("probe", object{"Action": "deny"}))
+	if exact { // audit mode lifts Permissions, but not an exact denial
+		sources = append(sources, named("probe", object{"Permissions": []object{{"Action": "deny", "HTTP": object{"PathPrefix": "/"}}}}))
 	}
 	for _, from := range append([]string{"*", "team/*", "*/*"}, auditCallers...) {
 		if m.random.IntN(3) > 0 {
@@ -316,11 +316,25 @@ func (m *auditedMesh) awaitProbe(passes bool) {
 	}
 }
 
+func (m *auditedMesh) hasExactDenial(pair string) bool {
+	from, to, _ := strings.Cut(pair, " => ")
+	namespace, name := splitName(from)
+	return slices.ContainsFunc(m.rules[to]["Sources"].([]object), func(s object) bool {
+		return s["Action"] == "deny" && s["Namespace"] == namespace && strings.EqualFold(s["Name"].(string), name)
+	})
+}
+
 // makeCalls makes random calls, and waits until all proxies that count them have reported them.
 func (m *auditedMesh) makeCalls() {
 	for _, from := range auditCallers {
 		for _, to := range auditDestinations {
 			pair := pairName(from, to)
+			if m.hasExactDenial(pair) {
+				if m.passes(pair, auditedCall{"/", true}) {
+					m.Errorf("SAFETY: audit mode lifts the exact denial of %s", pair)
+				}
+				continue
+			}
 			for range m.random.IntN(7) {
 				c := auditedCall{m.pick(auditPaths...), m.random.IntN(2) == 0}
 				testkit.Eventually(m, "audit mode to let "+pair+" through", func() bool { return m.passes(pair, c) })
@@ -410,6 +424,9 @@ func (m *auditedMesh) compare(failed map[string]int, listed, planned map[string]
 	for pair, calls := range m.calls {
 		_, to, _ := strings.Cut(pair, " => ")
 		for name, announced := range map[string]string{"observed": listed[pair], "the plan": planned[pair]} {
+			if name == "observed" && m.hasExactDenial(pair) { // its calls have failed before the end of audit mode
+				continue
+			}
 			n, _ := strconv.Atoi(announced)
 			if announced == "all" || n > len(calls) { // a caller also counts attempts from before the destination was ready
 				n = len(calls)
@@ -465,6 +482,7 @@ func (m *auditedMesh) replaceWildcards(s *auditSuggestion) {
 		for _, source := range entry["Sources"].([]object) {
 			if source["Name"] == "probe" {
 				source["Action"] = "allow"
+				delete(source, "Permissions")
 			} else if source["Action"] != nil && (source["Name"] == "*" || strings.HasSuffix(to, "*")) {
 				source["Action"] = "deny"
 			}

@@ -188,7 +188,7 @@ var extensions = []extension{
 	},
 	{
 		methods: "GET", path: "/v1/connect/intentions/denials", summary: "Preview audit mode",
-		description: "Returns the denials that audit mode for a destination would suspend.",
+		description: "Returns the denials that audit mode for a destination would suspend, and the exact ones, which stay.",
 		query:       []parameter{{name: "destination", required: true, description: "The service, or `*`."}},
 		response:    intention.Denials{},
 	},

@@ -74,6 +74,7 @@ func (a *All) Subjects() []httpserver.Subject {
 	a.Attention.Changes = &a.changes
 	a.Attention.RecordChanges = a.Traffic.RecordChanges
 	a.Mesh.ProxyKinds = a.Traffic.ProxyKinds
+	a.Mesh.Streams = a.Proxies.Proxies.AllStreams
 	a.Mesh.ReadWorld = a.Proxies.ReadWorld
 	a.Mesh.SourceWarnings = a.Proxies.SourceWarnings
 	a.Proxies.ObservedCalls = a.Mesh.Observed

@@ -77,7 +77,9 @@ func TestAuditMode_ListsTheDenialsFirst(t *testing.T) {
 	for _, page := range []string{"/ui/enforce", "/ui/review?name=api"} {
 		s := newSite(t)
 		s.logIn(routestest.Management)
-		s.Must("PUT", exactIntention, `{"Action":"deny"}`, nil)
+		deny := func(pair string) { s.Must("PUT", "/v1/connect/intentions/exact?"+pair, `{"Action":"deny"}`, nil) }
+		deny("source=*&destination=api")
+		deny("source=mail&destination=api")
 		form := url.Values{"do": {"audit"}}
 		confirm := func(denials ...string) {
 			t.Helper()
@@ -86,11 +88,12 @@ func TestAuditMode_ListsTheDenialsFirst(t *testing.T) {
 			s.expectAllowed("web", "api", false)
 			form.Set("confirmed", regexp.MustCompile(`name="confirmed" value="(\w+)"`).FindStringSubmatch(preview.Body.String())[1])
 		}
-		confirm("web =&gt; api (deny)")
-		s.Must("PUT", "/v1/connect/intentions/exact?source=job&destination=api", `{"Action":"deny"}`, nil)
-		confirm("job =&gt; api (deny)") // which the first confirmation did not cover
+		confirm("* =&gt; api (deny)", "stay in effect: mail =&gt; api (deny)")
+		deny("source=job&destination=*")
+		confirm("job =&gt; * (deny)") // which the first confirmation did not cover
 		expectPage(t, s.post(page, form), 303)
 		s.expectAllowed("web", "api", true)
+		s.expectAllowed("mail", "api", false)
 	}
 }
 

@@ -36,8 +36,7 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 	if err != nil {
 		return err
 	}
-	modes := slices.DeleteFunc(slices.Clone(intentions), func(e *configentry.Entry) bool { return e.ServiceIntentions.Mode == "" })
-	mayCall := v.mayCall(from, intentions)
+	rules := v.rulesFrom(from, intentions)
 	inTable := map[namedTarget]bool{} // false for a service that has left it
 	fallbacks := map[namedTarget]string{}
 	if v.last != nil {
@@ -47,22 +46,22 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 			if u.LocalBindSocketPath != proxycfg.NameSocket(to, u.DestinationPort) {
 				continue
 			}
-			if allowed, err := v.mayReach(namedTarget{to, u.DestinationPort}, mayCall); err != nil {
+			if allowed, err := v.mayReach(namedTarget{to, u.DestinationPort}, rules.mayCall); err != nil {
 				return err
 			} else if allowed {
 				inTable[namedTarget{to, u.DestinationPort}] = false
 			}
-			if configentry.Audits(modes, to) {
+			if rules.isAudited(to) {
 				fallbacks[namedTarget{to, u.DestinationPort}] = u.Fallback
 			}
 		}
 	}
 	for _, n := range defaults.ProxyDefaults.NamesFor(from.Namespace) {
 		to, use := namedTarget{n.Destination(from.Partition), n.ServicePort}, task.Use(&n)
-		audit := configentry.Audits(modes, to.Service)
+		audit := configentry.Audits(rules.modes, to.Service)
 		name := proxycfg.Name{Name: n.Name, Port: n.Port, Service: to.String(), Own: use == proxycfg.ToOwnTask, Moving: audit || n.Fallback}
 		name.Earlier = n.Fallback
-		allowed, err := v.mayReach(to, mayCall)
+		allowed, err := v.mayReach(to, rules.mayCall)
 		if err != nil {
 			return err
 		}
@@ -73,7 +72,7 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 				delete(fallbacks, to) // that of the last snapshot
 			}
 			name.Socket, inTable[to] = proxycfg.NameSocket(to.Service, to.port), true
-			if n.Fallback && audit {
+			if n.Fallback && rules.isAudited(to.Service) { // no proxy could deny these calls
 				name.Fallback = name.Socket + "-fallback"
 				fallbacks[to] = name.Fallback
 			}

@@ -152,3 +152,31 @@ func TestNames_Fallback(t *testing.T) {
 		}
 	}
 }
+
+// An upstream of the registration shares the fallback of a name, and must not take a denied caller round the mesh.
+func TestNames_NoFallbackWithExactDenial(t *testing.T) {
+	w := newProxied(t)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"api","Port":80,"Service":"api","Fallback":true}]}`)
+	deny := func(source string) {
+		w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Mode":"audit","Sources":[{"Name":"`+source+`","Action":"deny"}]}`)
+	}
+	deny("*")
+	s := sidecar()
+	s.Proxy.Config[proxycfg.NamePortsKey] = []any{80.0}
+	s.Proxy.Upstreams = []catalog.Upstream{{DestinationName: "api", LocalBindPort: 9191}}
+	f := w.feed(w.Caller(tenancy.Default, webRules), s)
+	if got := next(t, f); got.Names[0].Fallback == "" || !got.Upstreams[0].FallsBack() {
+		t.Fatalf("under a wildcard denial, the name is %+v, want a fallback", got.Names[0])
+	}
+
+	deny("web")
+	got := next(t, f)
+	if n := got.Names[0]; n.Socket != "" || n.Fallback != "" || n.Denied.Name != "api" {
+		t.Errorf("SAFETY: the name is %+v, want it denied in the task", n)
+	}
+	for _, u := range got.Upstreams {
+		if u.Fallback != "" {
+			t.Errorf("SAFETY: the upstream %s of a denied caller falls back", u.DestinationName)
+		}
+	}
+}

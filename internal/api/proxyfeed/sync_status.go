@@ -75,7 +75,7 @@ func (e *Proxies) Streams(ctx context.Context) ([]proxycfg.SyncStatus, error) {
 			sync, oldLeaf := f.syncState(source)
 			all = append(all, proxycfg.SyncStatus{
 				Service: s.Identity(), Scope: s.Scope, ID: s.ID, Node: f.node, State: sync, Rejection: f.acks.Rejection(),
-				Revocations: f.acks.Revocations(), OldLeaf: oldLeaf,
+				Revocations: f.acks.Revocations(), OldLeaf: oldLeaf, ExactDenials: true,
 			})
 		}
 	}

@@ -137,9 +137,9 @@ func (v *View) findCallable(from configentry.Service) (callable, error) {
 		rulesKey{stateKey{v.tx.RestoredCh(), index}, from.Scope, tenancy.Fold(from.Name)}, v.tx.LastIndex(state.TableVirtualIPs),
 	}
 	return v.sharedCallable.Get(v.refs, key, func(*refcache.Refs) (callable, error) {
-		out, mayCall := callable{}, v.mayCall(from, entries)
+		out, rules := callable{}, v.rulesFrom(from, entries)
 		for _, ip := range all {
-			if mayCall(configentry.Service{Name: ip.Name, Scope: ip.Scope}) {
+			if rules.mayCall(configentry.Service{Name: ip.Name, Scope: ip.Scope}) {
 				out = append(out, ip)
 			}
 		}
@@ -147,12 +147,28 @@ func (v *View) findCallable(from configentry.Service) (callable, error) {
 	})
 }
 
-// mayCall returns a function that reports whether intentions or audit mode let from call a service. It modifies entries, which
-// are all service-intentions.
-func (v *View) mayCall(from configentry.Service, entries []*configentry.Entry) func(to configentry.Service) bool {
-	about := intention.Match(intention.All(entries...), intention.BySource, from)
-	modes := slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e.ServiceIntentions.Mode == "" })
-	return func(to configentry.Service) bool {
-		return proxycfg.CanCall(from, to, about, v.Intentions.DefaultAllow()) || configentry.Audits(modes, to)
-	}
+// sourceRules decide about the calls of one service.
+type sourceRules struct {
+	from         configentry.Service
+	intentions   []intention.Intention // those that match from
+	modes        []*configentry.Entry  // the service-intentions with a mode
+	defaultAllow bool
+}
+
+// rulesFrom returns the rules for a source. It modifies entries, which are all service-intentions.
+func (v *View) rulesFrom(from configentry.Service, entries []*configentry.Entry) *sourceRules {
+	r := &sourceRules{from: from, defaultAllow: v.Intentions.DefaultAllow()}
+	r.intentions = intention.Match(intention.All(entries...), intention.BySource, from)
+	r.modes = slices.DeleteFunc(entries, func(e *configentry.Entry) bool { return e.ServiceIntentions.Mode == "" })
+	return r
+}
+
+// mayCall reports whether intentions or audit mode let the source call a service.
+func (r *sourceRules) mayCall(to configentry.Service) bool {
+	return proxycfg.CanCall(r.from, to, r.intentions, r.defaultAllow) || r.isAudited(to)
+}
+
+// isAudited reports whether audit mode lets all calls of the source to a service through.
+func (r *sourceRules) isAudited(to configentry.Service) bool {
+	return configentry.Audits(r.modes, to) && intention.Evaluate(r.from, to, r.intentions, r.defaultAllow).InMode(true).Audit
 }

@@ -45,12 +45,12 @@ func (e *Encoder) Close() {
 // differences that is always the snapshot.
 func (e *Encoder) Encode(next *proxycfg.Snapshot) any {
 	if e.shared == nil {
-		return next
+		return next.Encodable()
 	}
 	e.refs.Release()
 	message := e.difference(e.last, next)
 	if e.last = next; message == nil {
-		return next
+		return next.Encodable()
 	}
 	return message
 }

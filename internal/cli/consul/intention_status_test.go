@@ -101,13 +101,27 @@ func TestIntentionStatus_HiddenGap(t *testing.T) {
 func TestIntentionAudit_PlanChangesNothing(t *testing.T) {
 	c := newMeshCLI(t)
 	c.run("intention audit -plan *", 0, "suspends no denial")
-	c.run("intention create -deny web api", 0)
+	c.run("intention create -deny * api", 0)
 	c.run("intention create -deny web payments", 0)
 	c.run("intention enforce payments", 0)
-	if out := c.run("intention audit -plan *", 2, "web => api (deny)", "payments is set to enforce"); strings.Contains(out, "=> payments") {
+	if out := c.run("intention audit -plan *", 2, "* => api (deny)", "payments is set to enforce"); strings.Contains(out, "=> payments") {
 		t.Errorf("the plan lists a denial that stays:\n%s", out)
 	}
 	c.run("intention check web api", 1)
+}
+
+func TestIntentionAudit_NamesExactDenials(t *testing.T) {
+	const stays = "These exact denials stay in effect:\n  web => api (deny)\n"
+	c := newMeshCLI(t)
+	c.run("intention create -deny web api", 0)
+	c.run("intention create -deny web db", 0)
+	c.run("intention create -deny job *", 0)
+	c.run("intention audit api", 0, "suspends these denials:\n  job => * (deny)\n"+stays+"To let")
+	c.run("intention audit -plan api", 0, stays)
+	c.run("intention check job api", 0)
+	c.run("intention check web api", 1)
+	c.run("intention delete web api", 0)
+	c.run("intention check web api", 0)
 }
 
 func TestConfigDelete_ScopeOfTheFile(t *testing.T) {

@@ -109,10 +109,10 @@ func (w *World) rewrites(s configentry.Service) (all []any) {
 // newlyDenied reports whether next denies calls of a pair that old lets through, or may do so.
 func newlyDenied(c *observed.Call, old, next *Rules) (configentry.DeniedCall, bool) {
 	f := next.Forecast(c)
-	if next.Audit || f.Denies == observed.None {
+	if f.Audit || f.Denies == observed.None {
 		return configentry.DeniedCall{}, false
 	}
-	if was := old.Decide(c.Source); !old.Audit && !was.Allowed {
+	if was := old.Decide(c.Source); !old.Lifts(c.Source) && !was.Allowed {
 		allDenied := !was.ByRequest() || old.Unparsed || c.ToBuiltInProxy() && c.Decision == observed.Denied
 		if allDenied || !next.Unparsed && old.RequestRules(was) == next.RequestRules(next.Decide(c.Source)) {
 			return configentry.DeniedCall{}, false

@@ -119,9 +119,11 @@ func (d *differ) addWithdrawn(c *comparison) {
 // compareInstances finds the addresses that lead to no instance after the change.
 func (d *differ) compareInstances(c *comparison) {
 	old, next := &c.old, &c.next
-	endsFallback := old.mayFallBack && !next.mayFallBack && !c.repointed && next.name == published
+	endsFallback := old.mayFallBack && old.Cause != Denied && !next.mayFallBack && !c.repointed && next.name == published
 	arrived := old.Route != nil && (old.Route.Problem == nil || old.Cause == FallsBack)
 	switch {
+	case old.Cause == FallsBack && next.Cause == Denied && !c.repointed:
+		d.add(deniesFallback, c.pair(), c.entry, c.at)
 	case next.Route.Hidden && (c.isNew() || endsFallback):
 		d.add(hiddenProxy, c.pair(), c.entry, next.Called)
 	case next.Route.Absent && c.isNew():
@@ -185,7 +187,7 @@ func (d *differ) checkNewName(c *comparison) {
 	}
 	n, route := c.next.Entry, c.next.Route
 	isDenied := d.after.deniesAll(c.source, route)
-	wasEnforced := c.old.name == published && c.old.Entry.Name != "" && !d.before.Rules(c.old.Called).Audit
+	wasEnforced := c.old.name == published && c.old.Entry.Name != "" && !d.before.Rules(c.old.Called).Lifts(c.source)
 	switch {
 	case isDenied && c.old.name != published && d.hasCalledDirectly(c):
 		d.addFromSockets(deniesOldPath, c.pair(), c.entry, c.at, c.next.Called)

@@ -61,6 +61,7 @@ var (
 var (
 	mayLoseInstances = warns("%s would lead to %s", "if they call it, "+deployFirst)
 	deniesSomeTasks  = warns("%s would lead to %s, which denies some tasks", "if they call it, "+allowFirst)
+	deniesFallback   = warns("%s would be denied, and no longer fall back", "if they call it, their calls fail")
 	deniesUnseen     = warns("%s would lead to %s, which %s that %s allows", "no such call was observed")
 	otherProtocol    = warns("%s would lead to %s, whose protocol is %s instead of %s", "their calls fail unless it understands them")
 	hostRemoved      = warns("%s is removed, so calls to it leave the mesh", "they fail unless its earlier address still works")

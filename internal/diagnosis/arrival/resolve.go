@@ -141,8 +141,11 @@ func (w *World) follow(from *tasknames.Task, o Outcome, port string) Outcome {
 	o.Route = r
 	o.mayFallBack = o.Entry.Fallback && w.Rules(o.Called).Audit
 	leadsOnlyToCalled := !r.Remote && len(r.Failover) == 0 && slices.Equal(r.Services, []configentry.Service{o.Called})
+	fallsBack := r.Unserved != "" && o.mayFallBack && leadsOnlyToCalled
 	switch {
-	case r.Unserved != "" && o.mayFallBack && leadsOnlyToCalled:
+	case fallsBack && w.deniesAll(from.Service, r):
+		o.Cause = Denied
+	case fallsBack:
 		o.Cause = FallsBack
 	case r.Problem != nil:
 		o.Cause = Unserved

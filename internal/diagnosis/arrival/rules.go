@@ -119,9 +119,14 @@ func (r *Rules) Decide(source configentry.Service) intention.Decision {
 	return intention.Evaluate(source, r.destination, r.Intentions, r.DefaultAllow)
 }
 
+// Lifts reports whether audit mode lets all calls of a source through.
+func (r *Rules) Lifts(source configentry.Service) bool {
+	return r.Audit && r.Decide(source).InMode(true).Audit
+}
+
 // Denies reports whether no call of a source gets through.
 func (r *Rules) Denies(source configentry.Service) bool {
-	return !r.Audit && r.Forecast(&observed.Call{Source: source}).Denies == observed.All
+	return !r.Lifts(source) && r.Forecast(&observed.Call{Source: source}).Denies == observed.All
 }
 
 // Names reports whether the deciding intention names a source, so that the decision is deliberate.
@@ -135,7 +140,7 @@ func (r *Rules) AllowsByName(source configentry.Service) bool {
 	return r.Names(source) && !r.DeniesByName(source)
 }
 
-// DeniesByName reports whether a denial names a source, also in audit mode.
+// DeniesByName reports whether a denial names a source, even one for all destinations, which audit mode lifts.
 func (r *Rules) DeniesByName(source configentry.Service) bool {
 	return r.Names(source) && r.Decide(source).By.Action == configentry.Deny
 }
@@ -167,8 +172,9 @@ func (r *Rules) RequestRules(d intention.Decision) uint64 {
 
 // Forecast returns what the rules do with the observed calls of a pair when they are enforced.
 func (r *Rules) Forecast(c *observed.Call) observed.Forecast {
-	out := observed.Forecast{Denies: observed.All, Audit: r.Audit}
-	switch d := r.Decide(c.Source); {
+	d := r.Decide(c.Source)
+	out := observed.Forecast{Denies: observed.All, Audit: d.InMode(r.Audit).Audit}
+	switch {
 	case d.Allowed:
 		out.Denies = observed.None
 	case !d.ByRequest() || r.Unparsed || c.ToBuiltInProxy():

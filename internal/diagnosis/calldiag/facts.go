@@ -53,7 +53,7 @@ type Service struct {
 	Defaults, Router, Splitter, Resolver *configentry.Entry   // nil if there is none
 	Routing                              []*configentry.Entry // its router, splitter or gateway routes, if ChangesRequests
 	Intentions                           []intention.Intention
-	Audit                                bool // its proxies deny no caller
+	Audit                                bool // its proxies apply only exact denials
 }
 
 // Proxy is a registered sidecar or gateway.

@@ -12,15 +12,13 @@ import (
 
 // denials finds the recent callers that the intentions still deny. Envoy counts denials without their source.
 func denials(c *calls) (found []*problem) {
-	if c.service.Audit {
-		return nil
-	}
 	for _, source := range sources(c.recent) {
 		pair := c.recent[source]
 		if c.inbound[callstats.Denied] == nil && c.Now.Sub(pair.LastDenied) > time.Minute {
 			continue
 		}
-		if decision := intention.Evaluate(pair.Source, c.to, c.service.Intentions, c.DefaultAllow); !decision.Allowed {
+		decision := intention.Evaluate(pair.Source, c.to, c.service.Intentions, c.DefaultAllow).InMode(c.service.Audit)
+		if !decision.Allowed {
 			p := c.denial(pair, decision.By)
 			p.Blocks = p.Code != finding.CallsDeniedByJWT && p.Code != finding.CallsDeniedByPermissions
 			found = append(found, p)

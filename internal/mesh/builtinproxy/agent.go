@@ -90,7 +90,7 @@ func (p *Proxy) readSnapshots(ctx context.Context, received func()) error {
 		}
 		received()
 		snapshot.Leaf.Key = key
-		if err := p.SetSnapshot(snapshot); err != nil {
+		if err := p.SetSnapshot(snapshot.Decoded()); err != nil {
 			p.cfg.Log.Error("invalid proxy configuration from the agent; the update is ignored", logging.Err, err)
 			continue
 		}

@@ -9,13 +9,13 @@ type Decision struct {
 	Allowed bool
 	By      *Intention // deciding intention; nil is the default
 
-	Audit     bool // the destination is in audit mode
+	Audit     bool // audit mode applies to the call: the destination is in it, and no exact denial decides
 	WouldDeny bool // allowed only because of that
 }
 
 // InMode returns the decision for a destination that may be in audit mode.
 func (d Decision) InMode(audit bool) Decision {
-	if audit {
+	if audit && (d.By == nil || !d.By.IsExactDenial()) {
 		d.Audit, d.WouldDeny, d.Allowed = true, !d.Allowed, true
 	}
 	return d

@@ -6,15 +6,31 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// Denials are the rules that audit mode for a destination would suspend.
+// IsExactDenial reports whether i holds also in audit mode. See configentry.IsExactDenial.
+func (i *Intention) IsExactDenial() bool {
+	return configentry.IsExactDenial(i.Source(), i.Destination(), i.Action)
+}
+
+// ExactDenials returns the intentions that hold also in audit mode.
+func ExactDenials(all []Intention) (exact []Intention) {
+	for _, i := range all {
+		if i.IsExactDenial() {
+			exact = append(exact, i)
+		}
+	}
+	return exact
+}
+
+// Denials are the rules that audit mode for a destination would suspend, and those that stay.
 type Denials struct {
-	Intentions  []Intention           // deny intentions, and those with permissions or a JWT
+	Intentions  []Intention           // deny intentions with a wildcard, and those with permissions or a JWT
+	Exact       []Intention           `json:",omitempty"` // deny intentions without a wildcard, which stay in effect
 	DefaultDeny bool                  // callers without an intention are denied now
 	Enforced    []configentry.Service // destinations with the mode enforce, which stay enforced
 	Hidden      bool                  // there are more intentions, which the caller may not read
 }
 
-// Lines describes each denial.
+// Lines describes each denial that is suspended.
 func (d *Denials) Lines() (lines []string) {
 	for _, i := range d.Intentions {
 		lines = append(lines, i.Summary())
@@ -49,13 +65,19 @@ func Suspended(entries []*configentry.Entry, to configentry.Service, defaultAllo
 	opens := func(s configentry.Service) bool {
 		return !configentry.Audits(before, s) && configentry.Audits(after, s)
 	}
-	var opened []*configentry.Entry
+	var opened, audited []*configentry.Entry
 	for _, e := range entries {
 		if s, ok := overlap(e.Destination(), to); ok && opens(s) {
 			opened = append(opened, e)
 		}
+		if d := e.Destination(); to.Covers(d) && configentry.Audits(after, d) {
+			audited = append(audited, e)
+		}
 	}
-	out.Intentions = slices.DeleteFunc(All(opened...), func(i Intention) bool { return i.Action == configentry.Allow && !i.ByRequest() })
+	out.Intentions = slices.DeleteFunc(All(opened...), func(i Intention) bool {
+		return i.Action == configentry.Allow && !i.ByRequest() || i.IsExactDenial()
+	})
+	out.Exact = ExactDenials(All(audited...))
 	out.DefaultDeny = !defaultAllow && opens(to)
 	return out
 }

@@ -77,5 +77,8 @@ type SyncStatus struct {
 	Revocations bool `json:",omitempty"` // the proxy can refuse revoked certificates
 	OldLeaf     bool `json:",omitempty"` // it has its configuration, and is stale only because its certificate may be of an old root
 
+	// ExactDenials is true if its server makes exact denials hold in audit mode, which those of 0.7.0 do not.
+	ExactDenials bool `json:",omitempty"`
+
 	Rejection string `json:",omitempty"` // Envoy's error about the part of its configuration that it runs without
 }

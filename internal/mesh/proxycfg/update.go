@@ -103,7 +103,7 @@ func edits(from, to []Endpoint) (all []Edit) {
 // changed. After an error the client needs a new stream.
 func (u *Update) Apply(last *Snapshot) (*Snapshot, error) {
 	if u.Snapshot != nil {
-		return u.Snapshot, nil
+		return u.Decoded(), nil
 	}
 	if last == nil {
 		return nil, errors.New("received a partial proxy configuration update before the full configuration")

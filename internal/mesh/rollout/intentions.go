@@ -59,6 +59,14 @@ func (c ruleChain) audits() bool {
 	return false
 }
 
+// apply is decide with audit mode, for the destination of the first entry.
+func (c ruleChain) apply(source, destination configentry.Service, defaultAllow bool) rule {
+	if c.audits() && !configentry.IsExactDenial(source, destination, c[0].bySource[source].Action) {
+		return allowAll
+	}
+	return c.decide(source, defaultAllow)
+}
+
 // sources returns all sources of the entries, the widest first.
 func (c ruleChain) sources() []configentry.Service {
 	all := map[configentry.Service]bool{}
@@ -76,16 +84,23 @@ func widestFirst(a, b configentry.Service) int {
 
 // wanted is what has to apply to a destination while the routes change.
 type wanted struct {
-	sources []configentry.Service // the widest first
-	rules   []rule                // of each source
-	audit   bool
+	destination configentry.Service
+	sources     []configentry.Service // the widest first
+	rules       []rule                // of each source
+	applied     []rule                // of each source, with audit mode
+	audit       bool
+}
+
+// omits reports whether an entry must not have the rule of a source, since it would be an exact denial of calls that have to pass.
+func (w wanted) omits(i int) bool {
+	return w.applied[i].equal(allowAll) && configentry.IsExactDenial(w.sources[i], w.destination, w.rules[i].Action)
 }
 
 // want returns the rules for a destination while the routes change: the old ones if only old routes lead there, those of both
 // versions if old and new routes do, and otherwise the new ones, so that no revocation waits without need.
 func (p *planner) want(d configentry.Service) (wanted, error) {
 	old, next := p.chain(p.before, d), p.chain(p.after, d)
-	w := wanted{sources: slices.Concat(old, next).sources()}
+	w := wanted{destination: d, sources: slices.Concat(old, next).sources()}
 	if !p.old.overlaps(d) {
 		old = next
 	} else if !p.next.overlaps(d) {
@@ -94,17 +109,24 @@ func (p *planner) want(d configentry.Service) (wanted, error) {
 	w.audit = old.audits() || next.audits()
 	for _, s := range w.sources {
 		r, ok := union(old.decide(s, p.defaultAllow), next.decide(s, p.defaultAllow), p.defaultAllow)
+		applied := r
+		if ok && w.audit { // in which an entry allows all calls of a source, or none
+			applied, ok = union(old.apply(s, d, p.defaultAllow), next.apply(s, d, p.defaultAllow), p.defaultAllow)
+			ok = ok && !applied.byRequest()
+		}
 		if !ok {
 			return w, errs.Errorf(errs.Invalid, "the old and the new Permissions or JWT of %s => %s cannot be combined", s, d)
 		}
 		w.rules = append(w.rules, r)
+		w.applied = append(w.applied, applied)
 	}
 	return w, nil
 }
 
 func (p *planner) fits(w wanted, chain ruleChain) bool {
 	for i, s := range w.sources {
-		if !chain.decide(s, p.defaultAllow).equal(w.rules[i]) {
+		hasRule := w.omits(i) || chain.decide(s, p.defaultAllow).equal(w.rules[i])
+		if !hasRule || !chain.apply(s, w.destination, p.defaultAllow).equal(w.applied[i]) {
 			return false
 		}
 	}
@@ -153,6 +175,9 @@ func (p *planner) interimRules(w wanted, chain ruleChain, old, next *ruleSet) *r
 	set := &ruleSet{bySource: map[configentry.Service]rule{}}
 	chain[0] = set
 	for i, s := range w.sources {
+		if w.omits(i) {
+			continue
+		}
 		_, inOld := old.bySource[s]
 		_, inNext := next.bySource[s]
 		if inOld || inNext || !chain.decide(s, p.defaultAllow).equal(w.rules[i]) {

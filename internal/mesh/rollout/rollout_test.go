@@ -219,6 +219,7 @@ func decisions(t *testing.T, all entries, defaultAllow bool) map[string][]bool {
 			deciding := []intention.Intention{}
 			if by := intention.Evaluate(s, d, list, defaultAllow).By; by != nil {
 				deciding = append(deciding, *by)
+				audit = audit && !(by.Action == configentry.Deny && by.SourceName != "*" && by.DestinationName != "*")
 			}
 			for n := range 5 * 2 * 2 * 3 {
 				r := &configentry.Request{Path: []string{"/", "/a", "/a/x", "/b", "/bx"}[n%5], Method: []string{"GET", "PUT"}[n/5%2]}

@@ -68,13 +68,10 @@ func (p *planner) effective(chain ruleChain, exports map[export]bool, s, d confi
 	exported := func(d configentry.Service) bool {
 		return exports[export{d, configentry.Consumer{Partition: s.Partition, Peer: s.Peer}}]
 	}
-	switch {
-	case s.Partition != d.Partition && !slices.ContainsFunc(withWider(d), exported):
+	if s.Partition != d.Partition && !slices.ContainsFunc(withWider(d), exported) {
 		return denyAll
-	case chain.audits():
-		return allowAll
 	}
-	return chain.decide(s, p.defaultAllow)
+	return chain.apply(s, d, p.defaultAllow)
 }
 
 func (p *planner) inBounds(old, between, next rule, changedProviders map[string]bool) bool {

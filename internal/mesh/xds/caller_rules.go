@@ -34,11 +34,9 @@ func (v *callerRules) child(name string) *callerRules {
 // callerRulesOf returns the callers allowed to connect. An intention with permissions applies to requests and allows no
 // connections.
 func callerRulesOf(s *proxycfg.Snapshot) *callerRules {
-	if s.Audit {
-		return &callerRules{allow: true}
-	}
-	all := &callerRules{allow: s.DefaultAllow}
-	for _, a := range slices.Backward(effectiveIntentions(s.Intentions)) { // the least specific first
+	inForce := s.InForce()
+	all := &callerRules{allow: inForce.DefaultAllow}
+	for _, a := range slices.Backward(effectiveIntentions(inForce.Intentions)) { // the least specific first
 		rules := all.child(cmp.Or(a.source.Partition, tenancy.DefaultName))
 		if a.source.Namespace != tenancy.Wildcard {
 			rules = rules.child(a.source.Namespace)

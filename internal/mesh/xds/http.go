@@ -133,13 +133,13 @@ func (b *Part) publicRoutes(local string) error {
 }
 
 // requestRules returns the RBAC configuration for requests. In audit mode the intentions are shadow rules, whose result Envoy
-// only counts and passes to access logs; requests of clusters that may not call are still denied.
+// only counts and passes to access logs; exact denials hold, and requests of clusters that may not call are still denied.
 func (b *Part) requestRules() *httprbac.RBAC {
 	if !b.Audit {
 		return &httprbac.RBAC{Rules: b.rules()}
 	}
 	open, s := *b, *b.Snapshot
-	open.Snapshot, s.Rules = &s, proxycfg.Rules{DefaultAllow: true}
+	open.Snapshot, s.Rules = &s, b.InForce()
 	return &httprbac.RBAC{Rules: open.rules(), ShadowRules: b.rules()}
 }
 

@@ -150,6 +150,7 @@ func (b *Part) upgradeRules() *structpb.Value {
 	for i := range b.Importers {
 		p := &b.Importers[i]
 		callers := b.forPeer(p)
+		callers.Rules = callers.InForce() // first, or the Permissions that become a denial below would hold in audit mode
 		for n := range callers.Intentions {
 			if i := &callers.Intentions[n]; len(i.Permissions) > 0 {
 				allows := func(p configentry.Permission) bool { return p.Action == configentry.Allow }

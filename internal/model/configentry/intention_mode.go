@@ -9,7 +9,7 @@ type Mode string
 // The modes.
 const (
 	Enforce Mode = "enforce"
-	Audit   Mode = "audit" // the call is let through, counted and logged
+	Audit   Mode = "audit" // the call is let through, counted and logged, unless it has an exact denial
 )
 
 // Audits reports whether a service is in audit mode. entries are service-intentions in any order, also of other services.
@@ -24,6 +24,12 @@ func Audits(entries []*Entry, s Service) bool {
 		}
 	}
 	return nearest != nil && nearest.ServiceIntentions.Mode == Audit
+}
+
+// IsExactDenial reports whether an intention denies one service the calls to one other. Audit mode lifts all other denials, but
+// not these. They have the highest precedence, so no other intention overrides one.
+func IsExactDenial(source, destination Service, a Action) bool {
+	return a == Deny && precedence(source.Namespace, source.Name, destination.Namespace, destination.Name) == exactPrecedence
 }
 
 // WithMode returns a copy of the service-intentions e with another mode, nil if nothing remains. If e is

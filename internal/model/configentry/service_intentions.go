@@ -23,8 +23,9 @@ type ServiceIntentions struct {
 	// A JSON web token (JWT) that every allowed request must have. Only Envoy verifies tokens; the built-in proxy and `tcp` services
 	// deny calls that need one.
 	JWT *JWTRequirement `json:",omitempty"`
-	// `enforce`, or `audit` to let denied calls pass, and count and log them. Default: the mode of the `*` entry of the namespace, then
-	// that of all namespaces, else `enforce`. A write without the field keeps it, and `""` clears it.
+	// `enforce`, or `audit` to let denied calls pass, and count and log them. `Action = "deny"` with an exact source and destination
+	// holds in both. Default: the mode of the `*` entry of the namespace, then that of all namespaces, else `enforce`. A write without
+	// the field keeps it, and `""` clears it.
 	Mode Mode `json:",omitempty" codec:",omitempty"`
 }
 
@@ -161,9 +162,12 @@ func (s *Source) id() string {
 	return strings.Join([]string{s.Peer, strings.ToLower(s.SamenessGroup), s.Partition, s.Namespace, strings.ToLower(s.Name)}, "/")
 }
 
+// exactPrecedence is that of an intention without a wildcard.
+const exactPrecedence = 9
+
 // precedence returns the API's precedence of an intention: an exact destination counts more than an exact source.
 func precedence(sourceNS, source, destinationNS, destination string) int {
-	return 9 - 3*wildcardLevel(destinationNS, destination) - wildcardLevel(sourceNS, source)
+	return exactPrecedence - 3*wildcardLevel(destinationNS, destination) - wildcardLevel(sourceNS, source)
 }
 
 // wildcardLevel is 0 for a service, 1 for all of a namespace, 2 for all of all namespaces.

@@ -41,7 +41,7 @@ var (
 	AuditMode = define(Definition{
 		Code: "audit-mode", Group: "settings", Severity: Warning, Permission: ReadEntry,
 		Headline: "{service} is in audit mode",
-		What:     "{service} is in audit mode: calls that its intentions deny are still allowed.",
+		What:     "{service} is in audit mode: every caller without an exact denial is allowed.",
 		Remedy:   "Review the calls with 'consul intention suggest', then enforce the intentions.",
 		Command:  "consul intention enforce {service}",
 	})

@@ -22,7 +22,7 @@ const (
 // the last call, it changes with the intentions.
 type Forecast struct {
 	Denies Extent // none, some, all, or unknown if calls were not checked against the rules for requests that decide
-	Audit  bool   `json:",omitempty"` // the destination is in audit mode
+	Audit  bool   `json:",omitempty"` // audit mode lets the calls through: the destination is in it, and has no exact denial
 	// Checked are the requests that the destination's proxy has checked against the current rules for requests, and Denied those
 	// of them that the rules deny.
 	Checked, Denied uint64 `json:",omitempty"`

@@ -21,6 +21,7 @@ type Preview struct {
 	Gaps    observed.Gaps
 	Unknown string   `json:"-"` // reason why the calls are not known
 	Denials []string `json:"-"` // what audit mode would suspend, in place of Calls
+	Exact   []string `json:"-"` // the denials that stay in effect in audit mode
 	// Bypass has the fallbacks and the old paths: calls that no proxy observes, and that enforcing may break.
 	Bypass observed.Coverage `json:"-"`
 	// PastMesh describes the calls that enforcing does not affect.
@@ -59,12 +60,16 @@ func ReadEnforcement(r *frame.Request, destination string) (*Preview, error) {
 	return p.orUnknown(err)
 }
 
-// ReadDenials returns the denials that audit mode for a destination would suspend.
+// ReadDenials returns the denials that audit mode for a destination would suspend, and those that stay.
 func ReadDenials(r *frame.Request, destination string) (*Preview, error) {
 	var denials intention.Denials
 	q := frame.WithQuery(r.Once(), url.Values{"destination": {destination}})
 	_, err := r.Client.Raw().Query("/v1/connect/intentions/denials", &denials, q)
-	return (&Preview{Denials: denials.Lines()}).orUnknown(err)
+	p := &Preview{Denials: denials.Lines()}
+	for _, i := range denials.Exact {
+		p.Exact = append(p.Exact, i.Summary())
+	}
+	return p.orUnknown(err)
 }
 
 // orUnknown returns p with the reason why it could not be read, or an error that the change itself would get too.

@@ -78,6 +78,9 @@ func (a *API) warnOfChange(r *httpserver.Request, before *state.Tx, kind confige
 	c := a.newChange(before, a.Intentions.Store.Read())
 	warnings := append(c.warnings(r.Caller, kind, name), c.pathWarnings(r.Caller, kind, name)...)
 	if kind == configentry.KindServiceIntentions {
+		if text := a.stillAdmitting(r.Context(), r.Caller, c, []configentry.Service{name})[name]; text != "" {
+			warnings = append(warnings, text)
+		}
 		for _, call := range c.openedCalls(name) {
 			// Whoever deletes a denial or adds a grant expects to open calls, unlike one who deletes a grant.
 			if call.was.ByRequest() && name.Covers(call.was.Destination()) {
@@ -153,15 +156,17 @@ func (c *change) jwtWarnings(to configentry.Service, old, next *configentry.Entr
 // auditWarnings reports a new denial that audit mode suspends. A switch of the mode has its own warning.
 func (c *change) auditWarnings(to configentry.Service, written, removed []intention.Intention) []string {
 	rules := c.rulesOf(c.after, to)
-	denies := func(i intention.Intention) bool { return i.Action == configentry.Deny || i.ByRequest() }
+	denies := func(i intention.Intention) bool {
+		return i.Action == configentry.Deny && !i.IsExactDenial() || i.ByRequest()
+	}
 	revoked := func(i intention.Intention) bool {
-		return i.Action != configentry.Deny && !rules.Decide(i.Source()).Allowed
+		return i.Action != configentry.Deny && rules.Decide(i.Source()).InMode(true).WouldDeny
 	}
 	if !rules.Audit || !c.rulesOf(c.before, to).Audit || !slices.ContainsFunc(written, denies) && !slices.ContainsFunc(removed, revoked) {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s is in audit mode: calls that this change denies are let through until you run "+
-		"consul intention enforce '%[1]s'", to)}
+	return []string{fmt.Sprintf("%s is in audit mode, in which only exact denials hold: other calls that this change denies are "+
+		"let through until you run consul intention enforce '%[1]s'", to)}
 }
 
 // protocolWarnings reports the selected services of a destination, which may have wildcards, whose protocol makes an intention deny

@@ -48,6 +48,8 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 		}
 	}
 
+	result.Warnings = append(result.Warnings, a.txnStillAdmitting(ctx, caller, c, cmd.Ops)...)
+
 	list, err := a.Observed(ctx)
 	if err != nil {
 		return err

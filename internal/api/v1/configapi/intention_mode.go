@@ -65,7 +65,7 @@ func (e *Intentions) SetMode(ctx context.Context, caller acl.Caller, to configen
 	return err
 }
 
-// Denials returns what audit mode for a destination would let through. It needs intention:read on the destination.
+// Denials returns what audit mode for a destination would let through, and what not. It needs intention:read on the destination.
 func (e *Intentions) Denials(ctx context.Context, caller acl.Caller, to configentry.Service, r operation.Read) (
 	intention.Denials, operation.Meta, error,
 ) {
@@ -82,8 +82,10 @@ func (e *Intentions) Denials(ctx context.Context, caller acl.Caller, to configen
 		hidden := func(d configentry.Service) bool {
 			return !d.Covers(to) && !caller.Allowed(d.Scope, acl.IntentionRead, d.Name)
 		}
+		isHidden := func(i intention.Intention) bool { return hidden(i.Destination()) }
 		all := len(out.Intentions)
-		out.Intentions = slices.DeleteFunc(out.Intentions, func(i intention.Intention) bool { return hidden(i.Destination()) })
+		out.Intentions = slices.DeleteFunc(out.Intentions, isHidden)
+		out.Exact = slices.DeleteFunc(out.Exact, isHidden)
 		out.Enforced, out.Hidden = slices.DeleteFunc(out.Enforced, hidden), len(out.Intentions) < all
 		return tx.LastIndex(state.TableConfigEntries, state.TableNamespaces), nil
 	})
@@ -108,7 +110,7 @@ func modeSwitch(tx *state.Tx, stored, next *configentry.Entry) ([]string, error)
 	case err != nil || audits(stored) == audits(next):
 		return nil, err
 	case audits(next):
-		return []string{e.Destination().String() + " is now in audit mode: calls that its intentions deny are let through"}, nil
+		return []string{e.Destination().String() + " is now in audit mode: every caller without an exact denial is let through"}, nil
 	}
 	return []string{e.Destination().String() + " has left audit mode: calls that its intentions deny now fail"}, nil
 }

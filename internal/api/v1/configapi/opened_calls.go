@@ -20,14 +20,16 @@ type openedCall struct {
 // String returns the warning. lictor apply matches its first three words: do not change them.
 func (o openedCall) String() string {
 	call := fmt.Sprintf("%s => %s", intention.Origin{Peer: o.from.Peer}.Label(o.from.String()), o.to)
-	if o.now.ByRequest() {
+	if o.now.ByRequest() && !o.now.WouldDeny {
 		call += " for some requests"
 	}
 	if needsJWT(o.was) && !needsJWT(o.now.By) {
 		call += " without a JWT"
 	}
 	by := "the default policy (allow)"
-	if o.now.By != nil {
+	if o.now.WouldDeny {
+		by = "audit mode"
+	} else if o.now.By != nil {
 		by = o.now.By.Summary()
 	}
 	return fmt.Sprintf("this change opens %s: %s decides instead of %s", call, by, o.was.Summary())
@@ -59,6 +61,9 @@ func (c *change) openedCalls(to configentry.Service) (all []openedCall) {
 		if was.By == nil || was.Allowed || !own(was.By) && !own(now.By) {
 			continue
 		}
+		if was.By.IsExactDenial() && before.Audit {
+			now = now.InMode(after.Audit)
+		}
 		edited := own(was.By) && own(now.By) && was.By.Source() == now.By.Source() // the entry shows that
 		if !edited && mayAllowMore(after, now, was.By) {
 			all = append(all, openedCall{from, to, was.By, now})
@@ -69,7 +74,7 @@ func (c *change) openedCalls(to configentry.Service) (all []openedCall) {
 
 // mayAllowMore reports whether a decision of r can allow a call that a restrictive intention denies.
 func mayAllowMore(r *arrival.Rules, now intention.Decision, was *intention.Intention) bool {
-	if !now.ByRequest() {
+	if !now.ByRequest() || now.Audit {
 		return now.Allowed
 	}
 	source := configentry.Source{Action: now.By.Action, Permissions: now.By.Permissions}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/observed"
 )
 
@@ -16,6 +17,8 @@ type API struct {
 	Agent         ConnectionAuthorizer
 	Authorizes    *ConnectAuthorizes
 	ProxyWarnings ProxyWarnings // may be nil
+	// Streams returns the proxies that have a stream at a server. It may be nil.
+	Streams func(context.Context) (all []proxycfg.SyncStatus, complete bool)
 
 	// The dry run of a transaction needs these.
 	Observed       func(context.Context) (*observed.List, error) // all observed calls

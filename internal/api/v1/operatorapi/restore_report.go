@@ -251,7 +251,7 @@ func (c *comparison) intentions(current, next *configentry.Entry) {
 
 	switch from, to := current.ServiceIntentions.Mode, next.ServiceIntentions.Mode; {
 	case to == configentry.Audit && from != to:
-		c.addf("%s is in audit mode again, which admits every caller", next.Destination())
+		c.addf("%s is in audit mode again, which admits every caller without an exact denial", next.Destination())
 	case to == "" && from == configentry.Enforce:
 		c.addf("%s is no longer exempt from audit mode", next.Destination())
 	}

@@ -33,7 +33,7 @@ func (x *explainer) authorize(t *TargetExplanation) (Stage, error) {
 	intentions := intention.All(entries...)
 	s := x.evaluateIntentions(t, intentions)
 	t.Audit = configentry.Audits(entries, to)
-	if t.Audit {
+	if intention.Evaluate(x.Source, to, intentions, x.Intentions.DefaultAllow()).InMode(t.Audit).Audit {
 		s = t.audited(s)
 	}
 	if t.protocol == proxycfg.TCP {
@@ -54,7 +54,8 @@ func (x *explainer) authorize(t *TargetExplanation) (Stage, error) {
 
 // denialStatus returns 403, or 401 if the filter for JWTs rejects the request first, since no request without one is allowed.
 func (x *explainer) denialStatus(to configentry.Service, entries []*configentry.Entry) (int, error) {
-	if x.JWT || x.Intentions.DefaultAllow() || intention.AllowWithoutJWT(intention.Enforced(intention.All(entries...), false)) {
+	isOpen := x.Intentions.DefaultAllow() || configentry.Audits(entries, to)
+	if x.JWT || isOpen || intention.AllowWithoutJWT(intention.Enforced(intention.All(entries...), false)) {
 		return http.StatusForbidden, nil
 	}
 	var names []string
@@ -69,7 +70,7 @@ func (x *explainer) denialStatus(to configentry.Service, entries []*configentry.
 	return http.StatusUnauthorized, err
 }
 
-// audited returns the stage for a target in audit mode, which allows every request.
+// audited returns the stage for a call that audit mode lets through, whatever the request.
 func (t *TargetExplanation) audited(s Stage) Stage {
 	t.Change = s.change()
 	inAuditMode := fmt.Sprintf("; %s is in audit mode", t.service)

@@ -82,3 +82,23 @@ func TestUnreachable_NewCall(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_ExactDenialInAuditMode(t *testing.T) {
+	w := newProxied(t)
+	spec := newTaskSpec(9090, 80)
+	for _, name := range []string{"web", "job", "db"} {
+		w.runTask(name, spec)
+	}
+	w.setNames([]configentry.Name{{Name: "db", Port: 80, Service: "db"}})
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"db","Mode":"audit",
+		"Sources":[{"Name":"job","Action":"deny"},{"Name":"*","Action":"deny"}]}`)
+	for source, want := range map[string]bool{"web": true, "job": false} {
+		e, err := w.explain(w.Root, source, "db", "", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if target := e.Ends[0].Targets[0]; target.Allowed != want || target.WouldDeny != want {
+			t.Errorf("SAFETY: explain(%s, db) = %+v, want allowed = %v", source, target, want)
+		}
+	}
+}

@@ -41,7 +41,7 @@ func (a *API) agentProxy(r *httpserver.Request) (any, error) {
 			return err
 		}, func(s *proxycfg.Snapshot) {
 			select {
-			case snapshots <- s:
+			case snapshots <- s.Encodable():
 			case <-ctx.Done():
 			}
 		})

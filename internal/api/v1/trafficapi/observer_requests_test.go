@@ -2,6 +2,7 @@ package trafficapi_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -154,4 +155,32 @@ func collectingWorld(t *testing.T) *routestest.World {
 	w.Must("PUT", "/v1/config", `{"Kind": "service-defaults", "Name": "api", "Protocol": "http"}`, nil)
 	w.Must("PUT", "/v1/catalog/register", `{"Node": "n2", "Address": "127.0.0.1", "Service": {"Service": "api"}}`, nil)
 	return w
+}
+
+func TestPreview_ExactDenialInAuditMode(t *testing.T) {
+	w := collectingWorld(t)
+	w.Must("PUT", "/v1/config", `{"Kind":"service-intentions","Name":"api","Mode":"audit","Sources":[{"Name":"*","Action":"deny"}]}`, nil)
+	w.API.Traffic.Calls.History.Add(figures("web", "api", 7, 0))
+	preview := func(query string) []trafficapi.DeniedCall {
+		var p trafficapi.Preview
+		w.Must("GET", "/v1/connect/intentions/preview?destination=api&"+query, "", &p)
+		return p.Calls
+	}
+	if calls := preview("action=deny&source=web"); len(calls) != 1 || calls[0].Audit {
+		t.Errorf("SAFETY: the preview of a denial = %+v, want web, at once", calls)
+	}
+
+	w.Must("PUT", "/v1/connect/intentions/exact?source=web&destination=api", `{"Action":"deny"}`, nil)
+	if calls := preview("action=enforce"); len(calls) != 0 {
+		t.Errorf("the preview of enforcing = %+v, want no call that is denied already", calls)
+	}
+	calls := figures("web", "api", 0, 0)
+	calls.Made = 10
+	w.API.Traffic.Calls.History.Add(calls)
+	var m trafficapi.ServiceMap
+	w.Must("GET", "/v1/connect/map?service=web", "", &m)
+	i := slices.IndexFunc(m.Calls, func(c trafficapi.MapCall) bool { return c.Source.Name == "web" })
+	if c := m.Calls[i]; c.State != "denied" || c.WouldDeny != 0 || !c.Otherwise {
+		t.Errorf("map = %+v, want denied calls, which would pass without the intention", c)
+	}
 }

@@ -177,3 +177,32 @@ func TestAuditMode_Inheritance(t *testing.T) {
 	err := w.Intentions.SetMode(apitest.Ctx, w.Root, named("api"), "off")
 	apitest.WantError(t, err, errs.Invalid, "Mode must be set to 'audit' or 'enforce'")
 }
+
+func TestAuditMode_ExactDenial(t *testing.T) {
+	w := newObserving(t)
+	w.Propose(registered("n1", "api"))
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"*","Mode":"audit","Sources":[{"Name":"job","Action":"deny"}]}`)
+	w.Set(tenancy.Default, `{"Kind":"sameness-group","Name":"shops","IncludeLocal":true,"Members":[{"Peer":"west"}]}`)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"Web","Action":"deny"},
+		{"Name":"*","Namespace":"team","Action":"deny"}, {"Name":"cart","SamenessGroup":"shops","Action":"deny"},
+		{"Name":"mail","Partition":"other","Action":"deny"}]}`)
+	in := func(name, partition, namespace, peer string) configentry.Service {
+		return configentry.Service{Name: name, Scope: tenancy.Scope{Partition: partition, Namespace: namespace}, Peer: peer}
+	}
+	for source, want := range map[configentry.Service]bool{
+		named("web"): false, in("cart", "", "default", "west"): false, in("mail", "other", "default", ""): false,
+		named("job"): true, named("mail"): true, in("web", "default", "team", ""): true, in("web", "", "default", "west"): true,
+	} {
+		d, _, err := w.Intentions.Check(apitest.Ctx, w.Root, configapi.IntentionRead{Source: source, Destination: named("api")})
+		if err != nil || d.Allowed != want || d.WouldDeny != want {
+			t.Errorf("SAFETY: Check(%+v, api) = %+v, %v; want allowed = %v", source, d, err, want)
+		}
+	}
+
+	w.call("job", "api", callstats.Counts{Made: 2})
+	w.call("web", "api", callstats.Counts{Made: 3})
+	w.want("job>api would-deny 2/2/0;web>api denied 3/0/3;")
+	if c := w.calls()[1]; c.AtRisk() || c.WouldDenyText() != "0" {
+		t.Errorf("the denied calls have the forecast %+v, want none that enforcing affects", c.Forecast)
+	}
+}

@@ -84,8 +84,10 @@ func (a *API) previewChange(ctx context.Context, caller acl.Caller, req configap
 				return r.Destination().Folded() == req.Destination.Folded()
 			})
 			after := intention.Evaluate(c.Source, c.Destination, append(others, changed...), a.Graph.DefaultAllow())
-			if c.Partly, c.Audit = after.ByRequest(), audit; action == previewEnforce && audit {
-				before, c.Audit = intention.Decision{Allowed: true}, false
+			c.Partly = after.ByRequest()
+			c.Audit = after.InMode(audit && action != previewEnforce).Audit
+			if before.InMode(audit).Audit && !c.Audit {
+				before = intention.Decision{Allowed: true}
 				if after.Allowed, err = a.addForecast(tx, &c, after); err != nil {
 					return 0, err
 				}

@@ -60,6 +60,7 @@ type MapCall struct {
 	// Health is that of Traffic: "healthy", "degraded", "failing" or "not measured".
 	Health callstats.Health
 
+	lifted   bool                  // audit mode lets the calls through
 	requests bool                  // the decision depends on the request
 	rules    []intention.Intention // intentions of the destination
 	exact    int                   // index in rules of the intention for exactly this pair; -1 is none
@@ -218,6 +219,7 @@ func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
 	toPeer := f.Destination.Peer != "" // whose intentions are not known here: connections that were made are allowed
 	decision := intention.Evaluate(f.Source, f.Destination, to.rules, m.DefaultAllow || toPeer)
 	c.Open, c.requests = decision.Allowed, decision.By != nil && decision.By.ByRequest()
+	c.lifted = decision.InMode(c.Audit).Audit
 	switch {
 	case exact < 0:
 	case to.rules[exact].SourceSamenessGroup != "": // an intention for this pair would be an exception to the group's
@@ -232,13 +234,13 @@ func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
 	// each call once.
 	checks := c.Checks.Sum()
 	c.Made, c.Checks = max(c.Made, checks.Requests), callstats.Checks{}
-	if untold := c.Made - min(c.Made, c.Allowed+c.Denied); c.Open || c.requests || c.Audit {
+	if untold := c.Made - min(c.Made, c.Allowed+c.Denied); c.Open || c.requests || c.lifted {
 		c.Allowed += untold
 	} else {
 		c.Denied += untold
 	}
 	c.Made = 0
-	if c.Audit && !c.Open && !c.requests {
+	if c.lifted && !c.Open && !c.requests {
 		c.WouldDeny = c.Allowed
 	} else if c.Audit && c.requests { // the built-in proxy, which counts Allowed, cannot apply rules for requests
 		c.WouldDeny = min(c.Allowed, checks.Denied+f.Allowed)
@@ -275,7 +277,8 @@ func (m *mapBuilder) explain() {
 		}
 		if c.exact >= 0 {
 			others := slices.Delete(slices.Clone(c.rules), c.exact, c.exact+1)
-			c.Otherwise = intention.Evaluate(c.Source, c.Destination, others, m.DefaultAllow).Allowed
+			onlyDenial := c.Audit && !c.lifted // audit mode lifts whatever would decide instead
+			c.Otherwise = onlyDenial || intention.Evaluate(c.Source, c.Destination, others, m.DefaultAllow).Allowed
 		}
 	}
 }
@@ -288,7 +291,7 @@ func (c *MapCall) state() string {
 		return callsUnused
 	case open:
 		return callsUsed
-	case c.Audit && c.Allowed+c.Others.Allowed > 0:
+	case c.lifted && c.Allowed+c.Others.Allowed > 0:
 		return callsAudited
 	case c.Denied+c.Others.Denied > 0:
 		return callsDenied

@@ -21,10 +21,11 @@ import (
 
 func intentionAudit() *command.Command {
 	return modeCommand{
-		mode: configentry.Audit, short: "Enable audit mode: allow and count the calls that intentions deny",
-		long: "The command first lists the denials that it suspends. SERVICE may be '*', for all services in the namespace except those " +
+		mode: configentry.Audit, short: "Enable audit mode: allow and count the calls that intentions deny, except for exact denials",
+		long: "The command first lists the denials that it suspends, and those that stay: a denial with an exact source and destination " +
+			"always holds. SERVICE may be '*', for all services in the namespace except those " +
 			"set to enforce individually, or '*/*' for all namespaces. Mutual TLS is still required.",
-		done: "%s is in audit mode: calls that the intentions deny are allowed and counted.\n", preview: printDenials,
+		done: "%s is in audit mode: calls without an exact denial are allowed and counted.\n", preview: printDenials,
 	}.command()
 }
 
@@ -98,6 +99,13 @@ func printDenials(ctx context.Context, env *command.Env, c *apiconn.Base, destin
 	}
 	for _, line := range lines {
 		command.Fprintf(env.Out, "  %s\n", line)
+	}
+	if len(denials.Exact) > 0 {
+		fmt.Fprintln(env.Out, "These exact denials stay in effect:")
+		for _, i := range denials.Exact {
+			command.Fprintf(env.Out, "  %s\n", i.Summary())
+		}
+		fmt.Fprintln(env.Out, "To let such a caller through, remove its denial from your files and apply, or use 'consul intention delete'.")
 	}
 	for _, s := range denials.Enforced {
 		command.Fprintf(env.Out, "%s is set to enforce mode individually, so its intentions are still enforced.\n", s.String())

@@ -42,7 +42,7 @@ Without -force, the command refuses these changes:
   - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
     the name would be withdrawn for a new port. For a service that you are about to create, pass -new.
   - A redirect or a split would send observed calls to a service that has no proxy or denies them.
-  - A service that you have set to enforce its intentions would inherit audit mode, which denies no call.
+  - A service that you have set to enforce its intentions would inherit audit mode, in which only exact denials hold.
   - -yes -prune would delete all entries, or all intentions.
 
 -partition and -namespace apply to files that do not set their own. They also limit what -prune deletes.`

@@ -53,6 +53,8 @@ func describeDestination(d configentry.Service) string {
 	return d.String()
 }
 
+const onlyExactDenials = "every caller without an exact denial will get through"
+
 // compareModes notes the steps that switch a mode, and finds audit mode that no file sets. files are the entries of all files,
 // and unfiled the stored ones that neither have a file nor are deleted.
 func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entry) bool) {
@@ -66,7 +68,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 		d := destinationOf(s.entry())
 		switch was, now := before.auditedBy(d), after.auditedBy(d); {
 		case was == nil && now != nil && now != s.wanted:
-			s.modeSwitch = fmt.Sprintf("%s switches from enforce to audit mode, inherited from %s: every caller will get through",
+			s.modeSwitch = fmt.Sprintf("%s switches from enforce to audit mode, inherited from %s: "+onlyExactDenials,
 				describeDestination(d), now)
 			if before[d] != nil && s.wanted != nil {
 				p.opening = append(p.opening, s.wanted.file.path)
@@ -74,7 +76,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 				p.unenforced = append(p.unenforced, s.stored.String())
 			}
 		case was == nil && now != nil:
-			s.modeSwitch = describeDestination(d) + " switches from enforce to audit mode: every caller will get through"
+			s.modeSwitch = describeDestination(d) + " switches from enforce to audit mode: " + onlyExactDenials
 		case was != nil && now == nil:
 			s.modeSwitch = describeDestination(d) + " switches from audit to enforce mode: its intentions will apply to mesh calls"
 		}
@@ -101,7 +103,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 	text := fmt.Sprintf("%s sets audit mode, and has no file in this directory", e)
 	if len(files) > 0 {
-		text += ": the denials of " + plural.List(files, maxNamed) + " are not enforced"
+		text += ": the denials of " + plural.List(files, maxNamed) + " are not enforced, except for exact ones"
 	}
 	switch {
 	case ours && len(files) > 0:

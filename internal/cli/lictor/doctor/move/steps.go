@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -135,6 +136,16 @@ func (s *movingService) lacksSidecar() bool { return len(s.tasks) == 0 || s.task
 
 func (m *moveState) audits(s *movingService) bool { return m.mesh.Rules(s.id).Audit }
 
+// undoEnforcing returns the way back of step 6.
+func (m *moveState) undoEnforcing(s *movingService) []string {
+	steps := []string{s.intentionCommand("audit")}
+	if len(intention.ExactDenials(m.mesh.Rules(s.id).Intentions)) > 0 {
+		steps = append(steps, "exact denials hold in audit mode too: remove the denials that step 6 added to mesh/service-intentions/"+
+			s.id.Name+`.hcl, set Mode = "audit" there, and run `+applyMesh)
+	}
+	return steps
+}
+
 // mayDeny reports whether an enforced service denies calls of another one, although no intention names that.
 func (m *moveState) mayDeny(caller *movingService, to configentry.Service) bool {
 	rules := m.mesh.Rules(to)
@@ -201,7 +212,7 @@ func (m *moveState) checkDeployed(s *movingService) (string, []string) {
 			"if the service is retired, remove Meta from mesh/service-defaults/" + s.id.Name + ".hcl, and run " + applyMesh,
 		}
 	case without == len(s.tasks) && len(s.names) > 0 && !m.audits(s):
-		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, s.intentionCommand("audit"))
+		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, m.undoEnforcing(s)...)
 	case without > 0:
 		if without < len(s.tasks) {
 			deploy[0] += ", unless that deployment is still in progress"

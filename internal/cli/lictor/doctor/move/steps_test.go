@@ -59,6 +59,7 @@ func TestMove_Steps(t *testing.T) {
 		{func() { m.intentions = deny("*") }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("web") }, 6, "revoke-security-group-ingress"},
 		{func() { db.tasks = old }, 1, "consul intention audit db"},
+		{func() {}, 1, "remove the denials that step 6 added to mesh/service-intentions/db.hcl"},
 		{func() { db.tasks, web.tasks = moved, old }, 6, "until they reach step 2: Web"},
 		{func() { m.network.SetGroup(inspect.SecurityGroup{ID: "sg-db"}) }, 7, ""},
 	} {
