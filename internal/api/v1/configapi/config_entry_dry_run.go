@@ -3,12 +3,14 @@ package configapi
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/arrival"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -89,7 +91,7 @@ func addCalls(result *configentry.TxnResult, before, after *arrival.World, list 
 	changes := arrival.Diff(before, after)
 	denied, hidden := arrival.DeniedCalls(before, after)
 	result.Denied = latestByPair(denied)
-	bypasses := bypassWarnings(before, after, list, ops)
+	bypasses := append(bypassWarnings(before, after, list, ops), bypassedDenials(before, after, list, ops)...)
 
 	list.KeepGaps(func(to configentry.Service) bool {
 		isChanged := slices.ContainsFunc(ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
@@ -99,7 +101,7 @@ func addCalls(result *configentry.TxnResult, before, after *arrival.World, list 
 		fellBack := func(c arrival.Change) bool {
 			return c.Effect == arrival.LosesFallback && c.Destination == p.Destination
 		}
-		return after.Rules(p.Destination).Audit || slices.ContainsFunc(changes, fellBack)
+		return after.Rules(p.Destination).Lifts(p.Source) || slices.ContainsFunc(changes, fellBack)
 	})
 	calls := arrival.Warnings(changes, func(key arrival.EntryKey) int { return opFor(ops, key) })
 	result.Warnings = slices.Concat(result.Warnings, calls, coverageWarnings(ops, list.Coverage, hidden), bypasses)
@@ -132,6 +134,27 @@ func bypassWarnings(before, after *arrival.World, list *observed.List, ops []fsm
 	}
 	if len(all) > 0 {
 		all = append(all, configentry.TxnMessage{OpIndex: first, What: observed.OnlyMeshCalls})
+	}
+	return all
+}
+
+// bypassedDenials returns the callers that get an exact denial in audit mode, but call past the mesh, as most do early in a move.
+func bypassedDenials(before, after *arrival.World, list *observed.List, ops []fsm.ConfigEntryOp) (all []configentry.TxnMessage) {
+	withDenial := map[configentry.Service]bool{}
+	for _, op := range ops {
+		if kind, to := target(op); kind == configentry.KindServiceIntentions {
+			rules := after.Rules(to)
+			withDenial[to.Folded()] = rules.Audit && len(intention.ExactDenials(rules.Intentions)) > 0
+		}
+	}
+	if !slices.Contains(slices.Collect(maps.Values(withDenial)), true) {
+		return nil
+	}
+
+	for _, b := range after.Bypassing(list.OldPaths, func(to configentry.Service) bool { return withDenial[to] }).Bypasses {
+		if after.Rules(b.Destination).Denies(b.Source) && !before.Rules(b.Destination).Denies(b.Source) {
+			all = append(all, configentry.TxnMessage{OpIndex: opAbout(ops, b.Destination), What: b.String()})
+		}
 	}
 	return all
 }

@@ -95,6 +95,9 @@ func TestApply_EnforceNamesBypasses(t *testing.T) {
 		t.Errorf("a plan that enforces nothing names bypasses:\n%s", got)
 	}
 
+	c.write("api.hcl", auditedAPI("web"))
+	c.run("apply -plan", 2, "Calls of web to api bypass the mesh")
+
 	c.write("api.hcl", `{"Kind":"service-intentions","Name":"api","Mode":"enforce"}`)
 	c.run("apply -plan", 2, "Calls of web to api bypass the mesh", "api was called without a sidecar", "own port is open unless")
 	c.token = c.Token("api", `service "api" { policy = "write" intentions = "write" }`)
