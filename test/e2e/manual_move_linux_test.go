@@ -166,7 +166,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 		"stock is in audit mode: calls without an exact denial are allowed and counted.\n")
 	m.edit("mesh/service-intentions/stock.hcl", denial, "")
 	m.edit("mesh/service-intentions/stock.hcl", `"enforce"`, `"audit"`)
-	m.next("lictor apply -owner import")
+	m.nextPrints("lictor apply -owner import", "…\n! this change opens job => stock: …\nChanges applied: 1.\n")
 	m.expect("consul intention check job stock", "Allowed\n…")
 	m.edit("names/proxy-defaults.hcl", "{ Name", "# { Name")
 	m.run(names)
