@@ -193,15 +193,15 @@ func TestSource_TaskAddress(t *testing.T) {
 			open[s.awaitSource(t, own)] = own
 			s.deny(t, open)
 		})
+		if !s.proxy.layer7 {
+			t.Run("ports", s.outlastPorts)
+		}
 		t.Run("listeners", func(t *testing.T) {
 			for _, at := range []struct{ host, source string }{{"::1", "::1"}, {own, own}, {"127.0.0.1", own}} {
 				s.listen(t, at.host)
 				s.awaitSource(t, at.source)
 			}
 		})
-		if !s.proxy.layer7 {
-			t.Run("ports", s.outlastPorts)
-		}
 	})
 }
 
