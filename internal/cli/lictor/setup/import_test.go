@@ -26,6 +26,7 @@ func TestRepair_AfterAnImportFromConsul(t *testing.T) {
 	old.must(os.WriteFile(tokenFile, []byte(localserver.Management), 0o600))
 	args := []string{
 		"consul", "-yes", "-from", os.Getenv("CONSUL_HTTP_ADDR"), "-from-ca-file", os.Getenv("CONSUL_CACERT"), "-from-token-file", tokenFile,
+		"-state", filepath.Join(t.TempDir(), "state"),
 	}
 	wantImport := func(code int, text string) {
 		t.Helper()
