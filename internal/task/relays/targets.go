@@ -8,8 +8,8 @@ import (
 // target is an address at which the application may listen.
 type target struct {
 	netip.AddrPort
-	// source is the relay's address for connections to it: clients outside the task must not look local. It is invalid if the task has
-	// no address of the target's IP version.
+	// source is the relay's address for connections to it: clients outside the task must not look local. It is invalid if no address
+	// of the target's IP version suits.
 	source netip.Addr
 	// fallback is set for localhost if the clients are outside the task. Without the relay they would not reach it, so it may be a
 	// private server beside the one at the task's address.
@@ -32,6 +32,9 @@ func relayTargets(r Relay, all []Relay) (targets []target) {
 			AddrPort: netip.AddrPortFrom(addr, r.To.Port()),
 			source:   sourceFor(r.From.Addr(), addr, all),
 			fallback: isLocalhost(addr) && !isLocalhost(r.From.Addr()),
+		}
+		if t.fallback && addr.Is4() && !t.source.IsValid() && !r.LoadBalancer {
+			t.source = r.To.Addr().Next() // 127.0.0.2, as for the mesh's calls in a task without IPv4
 		}
 		if t.AddrPort != r.From && !slices.Contains(targets, t) {
 			targets = append(targets, t)
