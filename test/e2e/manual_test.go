@@ -53,7 +53,9 @@ var notTyped = map[string]string{
 	"test/promise/README.md: a clone with its history, and Go": "the job upgrade runs these tests",
 	"test/upgrade/README.md: a clone with its history, and Go": "the first is a job of CI, and the second one of its tests",
 
-	"CHANGELOG.md: AWS": "these tests have no AWS CLI",
+	"CHANGELOG.md: AWS":                "these tests have no AWS CLI",
+	"CHANGELOG.md: an import of 0.7.0": "these tests have only the programs of the working tree",
+	"CHANGELOG.md: servers of 0.7.0":   "these tests have only the programs of the working tree",
 
 	"README.md: a clone, Go and some minutes":                      "TestDev_Scripts runs lictor dev as a binary, and .ci/run the tests",
 	"reference/attacks.md: a clone and Go":                         ".ci/run and .ci/release run these tests",
