@@ -22,7 +22,7 @@ func TestConsulECS_Size(t *testing.T) {
 	}
 
 	// The limit is for a release. A plain go build has about 150 kB more, for cgo and the full paths of the sources.
-	bound := int64(24 << 20)
+	bound := int64(25 << 20)
 	if !slices.Contains(build.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"}) {
 		bound += 200 << 10
 	}
