@@ -78,16 +78,19 @@ func TestEnvoy_PathSpellings(t *testing.T) {
 	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m, staff := startJWTMesh(t)
-	var denials []*api.IntentionPermission
+	var denials, withJWT []*api.IntentionPermission
+	token := &api.IntentionJWTRequirement{Providers: []*api.IntentionJWTProvider{{Name: staff[0].Name}}}
 	for _, match := range []*api.IntentionHTTPPermission{
 		{PathPrefix: "/admin/"}, {PathExact: "/users/@me"}, {PathRegex: "^/v1/[^/]+/[a-z]+:open$"},
 	} {
 		denials = append(denials, &api.IntentionPermission{Action: api.IntentionActionDeny, HTTP: match})
+		withJWT = append(withJWT, &api.IntentionPermission{Action: api.IntentionActionAllow, HTTP: match, JWT: token})
 	}
 	everything := &api.IntentionPermission{Action: api.IntentionActionAllow, HTTP: &api.IntentionHTTPPermission{PathPrefix: "/"}}
 	m.setProtocol("files", "http")
 	m.write(&api.ServiceIntentionsConfigEntry{Kind: api.ServiceIntentions, Name: "files", Sources: []*api.SourceIntention{
 		{Name: "shop", Permissions: append(denials, everything)},
+		{Name: "portal", Permissions: append(withJWT, everything)},
 		{Name: "backup", Action: api.IntentionActionAllow},
 		{Name: "door", Action: api.IntentionActionAllow},
 		{Name: "*", Permissions: denials},
@@ -96,7 +99,7 @@ func TestEnvoy_PathSpellings(t *testing.T) {
 	t.Cleanup(app.Close)
 	m.sidecar("files", app.Listener.Addr().(*net.TCPAddr).Port)
 	ports := map[string]int{}
-	for _, caller := range []string{"shop", "backup", "other"} {
+	for _, caller := range []string{"shop", "portal", "backup", "other"} {
 		ports[caller] = freePort(t)
 		m.sidecar(caller, freePort(t), api.Upstream{DestinationName: "files", LocalBindPort: ports[caller]})
 	}
@@ -118,6 +121,7 @@ func TestEnvoy_PathSpellings(t *testing.T) {
 	m.gateway(api.ServiceKindAPIGateway, "door")
 
 	t.Run("wider allow", func(t *testing.T) { checkSpellings(t, ports["shop"]) })
+	t.Run("JWT before a wider allow", func(t *testing.T) { checkSpellings(t, ports["portal"]) })
 	t.Run("wildcard and default policy", func(t *testing.T) { checkSpellings(t, ports["other"]) })
 	t.Run("JWT of a gateway", func(t *testing.T) { checkSpellings(t, door) })
 	testkit.Eventually(t, "the path of a caller without restrictions", func() bool {

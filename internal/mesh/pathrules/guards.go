@@ -8,16 +8,36 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// Guarded returns the results of intention.Enforced with further denials: where a denial of some paths precedes an allow, or a default
-// that allows, which can match other spellings of these paths, the spellings are denied first. Other intentions stay as they are.
-//
-// An allow that needs a JWT gets no guard. It restricts only together with a denial, since later permissions get the requests without
-// the token.
+// Guarded returns the results of intention.Enforced with further denials. Where an allow with a JWT precedes a wider allow that needs less,
+// its requests without the token are denied first, as in Consul. Where a denial of some paths precedes an allow, or a default that allows,
+// which can match other spellings of these paths, the spellings are denied first. Other intentions stay as they are.
 func Guarded(enforced []intention.Intention, defaultAllow bool) []intention.Intention {
 	out := slices.Clone(enforced)
 	for n := range out {
-		if slices.ContainsFunc(out[n].Permissions, func(p configentry.Permission) bool { return p.Action == configentry.Deny }) {
-			out[n].Permissions = guardedPermissions(&out[n], defaultAllow)
+		i := &out[n]
+		if slices.ContainsFunc(i.Permissions, func(p configentry.Permission) bool { return p.JWT != nil && p.JWT != i.JWT }) {
+			i.Permissions = withRequiredTokens(i)
+		}
+		if slices.ContainsFunc(i.Permissions, func(p configentry.Permission) bool { return p.Action == configentry.Deny }) {
+			i.Permissions = guardedPermissions(i, defaultAllow)
+		}
+	}
+	return out
+}
+
+// withRequiredTokens returns the permissions of i, with a denial of the requests of each allow with a JWT before its wider allow.
+func withRequiredTokens(i *intention.Intention) (out []configentry.Permission) {
+	c := &checker{}
+	rules := c.permissionRules(i)
+	denials := map[int][]configentry.Permission{}
+	for n, p := range i.Permissions {
+		out = append(append(out, denials[n]...), p)
+		isRestriction := p.Action == configentry.Allow && p.JWT != nil && p.HTTP != nil
+		if !isRestriction || p.HTTP.Check() != nil { // proxies take an invalid denial for one of all requests
+			continue
+		}
+		if wider := c.widerAllow(rules, n); wider >= 0 {
+			denials[wider] = append(denials[wider], configentry.Permission{Action: configentry.Deny, HTTP: p.HTTP})
 		}
 	}
 	return out

@@ -10,7 +10,6 @@ import (
 	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -53,20 +52,15 @@ func entryOf(rules string, entryJWT bool) *configentry.Entry {
 	return &configentry.Entry{Kind: configentry.KindServiceIntentions, Name: "api", Scope: tenancy.Default, ServiceIntentions: content}
 }
 
-func check(e *configentry.Entry, defaultAllow bool) (codes []finding.Code) {
-	for _, f := range Check(e, defaultAllow) {
-		codes = append(codes, f.Code)
-	}
-	return codes
-}
-
-func TestCheck_Intentions(t *testing.T) {
+func TestGuarded_JWTBeforeWiderAllow(t *testing.T) {
 	for _, tc := range []struct {
 		rules                        string
 		entryJWT, defaultAllow, want bool
 	}{
 		{rules: "allow /admin @admin, allow /", entryJWT: true, want: true},
 		{rules: "allow /admin @, allow GET", want: true},
+		{rules: "allow POST /orders @, allow /orders", want: true},
+		{rules: "allow DELETE @admin, allow / @", want: true},
 		{rules: "allow /admin @, deny /admin +x-test, allow /", want: true},
 		{rules: "allow ~(?i)/api/+admin.* @, allow /api/", want: true},
 		{rules: `allow ~.*\.php @, allow /public/`, want: true},
@@ -77,6 +71,8 @@ func TestCheck_Intentions(t *testing.T) {
 
 		{rules: "allow /admin @admin, deny /admin, allow /", entryJWT: true},
 		{rules: "deny /admin, allow /"},
+		{rules: "allow POST @, allow /webhook"},
+		{rules: "allow / @, allow GET"},
 		{rules: "allow /admin @admin", defaultAllow: true},
 		{rules: "allow /orders/"},
 		{rules: "allow /admin/ @admin, allow /orders/, deny /", entryJWT: true, defaultAllow: true},
@@ -94,24 +90,34 @@ func TestCheck_Intentions(t *testing.T) {
 		{rules: "allow POST /orders @, deny POST, allow /"},
 		{rules: "deny ~(, allow /"},
 	} {
-		got := check(entryOf(tc.rules, tc.entryJWT), tc.defaultAllow)
-		if (len(got) > 0) != tc.want {
-			t.Errorf("Check(%+v) = %v", tc, got)
+		enforced := &intention.Enforced(intention.All(entryOf(tc.rules, tc.entryJWT)), tc.defaultAllow)[0]
+		if got := withRequiredTokens(enforced); (len(got) > len(enforced.Permissions)) != tc.want {
+			t.Errorf("withRequiredTokens(%+v) = %+v", tc, got)
 		}
 	}
 }
 
+func hasToken(role string, r *configentry.JWTRequirement) bool {
+	return role == "admin" || role == "guest" && len(r.Providers[0].VerifyClaims) == 0
+}
+
 // allows returns the decision about a request of a guest, an admin, or somebody without a token.
 func allows(all []intention.Intention, defaultAllow bool, role, method, path string) bool {
-	has := func(r *configentry.JWTRequirement) bool {
-		return role == "admin" || role == "guest" && len(r.Providers[0].VerifyClaims) == 0
-	}
+	has := func(r *configentry.JWTRequirement) bool { return hasToken(role, r) }
 	request := &configentry.Request{Method: method, Path: path}
 	return intention.EvaluateRequest(all[0].Source(), all[0].Destination(), all, defaultAllow, request, has).Allowed
 }
 
-// The oracle is the decision of the rules as written about the usual spelling. Where it allows, no rule may be new; where a
-// permission denies, no spelling may pass.
+// lacksToken reports whether an allow matches a GET request, but needs a token that the role does not have.
+func lacksToken(i intention.Intention, role, path string) bool {
+	return slices.ContainsFunc(i.Permissions, func(p configentry.Permission) bool {
+		matches := p.HTTP.Mismatch(&configentry.Request{Method: "GET", Path: path}) == ""
+		return matches && p.Action == configentry.Allow && p.JWT != nil && !hasToken(role, p.JWT)
+	})
+}
+
+// The oracle is the decision of the rules as written about the usual spelling. Where it allows, and no JWT makes a difference, no rule may
+// be new; where a permission denies, no spelling may pass.
 func TestGuarded_RandomRules(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(words ...string) string { return words[random.IntN(len(words))] + " " }
@@ -129,12 +135,13 @@ func TestGuarded_RandomRules(t *testing.T) {
 		role := strings.TrimSpace(pick("none", "guest", "admin"))
 		for _, path := range []string{"/a", "/a/b", "/a/b/c", "/c"} {
 			want := allows(written, defaultAllow, role, "GET", path)
-			if got := allows(guarded, defaultAllow, role, "GET", path); got != want {
+			got := allows(guarded, defaultAllow, role, "GET", path)
+			if got && !want || want && !got && !lacksToken(written[0], role, path) {
 				t.Errorf("SAFETY: %q: %s as %s = %t, want %t", rules, path, role, got, want)
 			}
 			for _, other := range []string{"/" + path, strings.Replace(path, "/b", "//b", 1), strings.Replace(path, "/b", "%2Fb", 1)} {
 				before, after := allows(written, defaultAllow, role, "GET", other), allows(guarded, defaultAllow, role, "GET", other)
-				if after && (!before || !want) {
+				if after && (!before || !got) {
 					t.Errorf("SAFETY: %q allows %s as %s; JWT of the entry: %t, default allow: %t", rules, other, role, entryJWT, defaultAllow)
 				}
 				if before && !after {
@@ -149,7 +156,7 @@ func TestGuarded_RandomRules(t *testing.T) {
 }
 
 func TestGuarded_OnlyBeforeWiderAllow(t *testing.T) {
-	for _, rules := range []string{"allow /", "allow /a/, deny /", "deny /a/b, allow /a%2Fb", "deny POST, allow /", "allow /a @, allow /"} {
+	for _, rules := range []string{"allow /", "allow /a/, deny /", "deny /a/b, allow /a%2Fb", "deny POST, allow /", "allow /a @, allow /c"} {
 		written := intention.All(entryOf(rules, false))
 		if got := Guarded(written, false); len(got[0].Permissions) != len(written[0].Permissions) {
 			t.Errorf("Guarded(%q) = %+v, want no guard", rules, got[0].Permissions)
@@ -180,25 +187,17 @@ func TestRouteGuards(t *testing.T) {
 	}
 }
 
-func TestCheck_LongLists(t *testing.T) {
-	for pattern, want := range map[string][]finding.Code{
-		"allow /a%d/ @admin, allow ~^/b%[1]d/[0-9]+, ": nil,
-		"allow ~.*/a%d @, allow ~.*/b%[1]d, ":          {finding.PathRulesNotCompared},
-	} {
+func TestGuarded_LongLists(t *testing.T) {
+	for _, pattern := range []string{"allow /a%d/ @admin, allow ~^/b%[1]d/[0-9]+, ", "allow ~.*/a%d/ @, allow ~.*/b%[1]d/1, "} {
 		var rules strings.Builder
 		for i := range 500 {
 			fmt.Fprintf(&rules, pattern, i)
 		}
-		if got := check(entryOf(rules.String()+"deny /", false), true); !slices.Equal(got, want) {
-			t.Errorf("Check(500 times %q) = %v, want %v", pattern, got, want)
+		guarded := Guarded(intention.Enforced(intention.All(entryOf(rules.String()+"allow /", false)), false), false)
+		for path, want := range map[string]bool{"/a0/": false, "/a499/": false, "/b499/1": true, "/c": true} {
+			if got := allows(guarded, false, "none", "GET", path); got != want {
+				t.Errorf("SAFETY: 500 times %q: %s without a token = %t, want %t", pattern, path, got, want)
+			}
 		}
-	}
-}
-
-func TestCheck_NamesEachRestriction(t *testing.T) {
-	found := Check(entryOf("allow /admin @, allow /debug @, allow /", false), false)
-	const want = "Permissions[0] (prefix /admin), Permissions[1] (prefix /debug) is not required"
-	if len(found) != 1 || !strings.Contains(found[0].What, want) {
-		t.Errorf("Check() = %+v, want one finding with %q", found, want)
 	}
 }

@@ -16,26 +16,24 @@ const (
 // paths is the set of paths that a rule matches. Two sets are compared by examples. That finds no overlap where there is none, but can
 // miss one with a regular expression.
 type paths struct {
-	description string
-	all         bool
-	start       string // of each path
-	exact       bool
-	regex       *regexp.Regexp
-	examples    []string
+	source   string // equal for the same match
+	all      bool
+	start    string // of each path
+	exact    bool
+	regex    *regexp.Regexp
+	examples []string
 }
 
-var allPaths = &paths{description: "all paths", all: true, start: "/", examples: []string{"/"}}
-
-func (p *paths) String() string { return p.description }
+var allPaths = &paths{all: true, start: "/", examples: []string{"/"}}
 
 func (c *checker) newPaths(exact, prefix, regex string) *paths {
 	switch {
 	case exact != "":
-		return &paths{description: "path " + exact, start: exact, exact: true, examples: []string{exact}}
+		return &paths{source: "path " + exact, start: exact, exact: true, examples: []string{exact}}
 	case regex != "":
 		return c.newRegexPaths(regex)
 	case len(prefix) > len("/"):
-		return &paths{description: "prefix " + prefix, start: prefix, examples: []string{prefix}}
+		return &paths{source: "prefix " + prefix, start: prefix, examples: []string{prefix}}
 	}
 	return allPaths
 }
@@ -44,10 +42,10 @@ func (c *checker) newRegexPaths(regex string) *paths {
 	if slices.Contains([]string{".*", ".+", "/.*"}, strings.Trim(regex, "^$")) {
 		return allPaths
 	}
-	none := &paths{exact: true} // earlier releases have stored invalid patterns
 	if !c.spend(compileWork * len(regex)) {
-		return none
+		return &paths{source: "regex " + regex} // may overlap with all others
 	}
+	none := &paths{exact: true} // earlier releases have stored invalid patterns
 	compiled, err := regexp.Compile("^(?:" + regex + ")$")
 	if err != nil {
 		return none
@@ -56,7 +54,7 @@ func (c *checker) newRegexPaths(regex string) *paths {
 	if err != nil {
 		return none
 	}
-	return &paths{description: "regex " + regex, start: literalStart(tree), regex: compiled, examples: examplesOf(tree.Simplify())}
+	return &paths{source: "regex " + regex, start: literalStart(tree), regex: compiled, examples: examplesOf(tree.Simplify())}
 }
 
 // literalStart returns a text with which all matches begin. Regexp.LiteralPrefix has none for many anchored expressions.

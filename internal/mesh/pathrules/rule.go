@@ -1,21 +1,24 @@
 package pathrules
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
-	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// maxWork bounds the time for an entry, whose rules are compared in pairs. A unit is about one comparison of short strings.
+// maxWork bounds the time for an intention, whose rules are compared in pairs. A unit is about one comparison of short strings.
 const maxWork = 10_000_000
+
+type checker struct {
+	work int // see maxWork
+}
 
 // rule is a permission of an intention, or a route of a gateway.
 type rule struct {
-	name        string
 	paths       *paths
 	methods     []string // empty for all
 	conditional bool     // some requests with such a path and method are left to later rules
@@ -33,32 +36,34 @@ func (c *checker) spend(work int) bool {
 	return c.work <= maxWork
 }
 
-// checkRules reports the allows whose JWT a wider allow after them does not need, in one finding. No guard helps there: a request
-// without the token passes in any spelling.
-func (c *checker) checkRules(call string, rules []rule) {
-	var restrictions, allows []string
-	for i := range rules {
-		first := &rules[i]
-		if first.deny || first.paths.all {
+// permissionRules returns a rule for each permission of a result of intention.Enforced.
+func (c *checker) permissionRules(i *intention.Intention) (rules []rule) {
+	for _, p := range i.Permissions {
+		match := cmp.Or(p.HTTP, &configentry.HTTPPermission{})
+		deny := p.Action == configentry.Deny
+		ownJWT := p.JWT != nil && (deny || p.JWT != i.JWT)
+		rules = append(rules, rule{
+			paths: c.newPaths(match.PathExact, match.PathPrefix, match.PathRegex), methods: match.Methods,
+			deny: deny, tokens: i.Tokens(&p), conditional: len(match.Header) > 0 || ownJWT,
+		})
+	}
+	return rules
+}
+
+// widerAllow returns the index of the first allow that makes a JWT of the allow rules[n] unnecessary, or -1. Beyond maxWork, it takes any
+// allow that might overlap for one, so that a long list denies too much rather than too little.
+func (c *checker) widerAllow(rules []rule, n int) int {
+	first := &rules[n]
+	for j := n + 1; j < len(rules); j++ {
+		later := &rules[j]
+		if later.deny || !first.paths.mayOverlap(later.paths) {
 			continue
 		}
-		for j := i + 1; j < len(rules) && c.spend(1); j++ {
-			later := &rules[j]
-			if later.deny || !first.paths.mayOverlap(later.paths) || !c.needsLess(later, first) {
-				continue
-			}
-			if c.isWider(later, first, rules[:j]) && c.work <= maxWork {
-				restrictions = append(restrictions, first.name)
-				if !slices.Contains(allows, later.name) {
-					allows = append(allows, later.name)
-				}
-				break
-			}
+		if c.needsLess(later, first) && c.isWider(later, first, rules[:j]) || !c.spend(1) {
+			return j
 		}
 	}
-	if len(restrictions) > 0 {
-		c.report(finding.PathRuleBypassable, finding.Values{"call": call, "restriction": listOf(restrictions), "allow": listOf(allows)})
-	}
+	return -1
 }
 
 // needsLess reports whether a needs only a part of the tokens and claims of b. Unrelated ones, such as two roles, are separate grants.
@@ -66,12 +71,13 @@ func (c *checker) needsLess(a, b *rule) bool {
 	return c.implies(b.tokens, a.tokens) && !c.implies(a.tokens, b.tokens)
 }
 
-func listOf(names []string) string { return plural.List(names, 5) }
-
-// isWider reports whether allow matches other paths than restriction, and also gets a request of it despite the earlier rules.
+// isWider reports whether allow matches other paths than restriction, or the same paths with other methods, and also gets a request of
+// it despite the earlier rules. An allow within the restriction is an exception from it.
 func (c *checker) isWider(allow, restriction *rule, earlier []rule) bool {
 	var shared []string
-	hasOthers := false
+	lacksMethod := func(method string) bool { return !restriction.hasMethod(method) }
+	hasOtherMethods := len(allow.methods) == 0 && len(restriction.methods) > 0 || slices.ContainsFunc(allow.methods, lacksMethod)
+	hasOthers := hasOtherMethods && allow.paths.source == restriction.paths.source
 	for _, path := range candidates(allow.paths, restriction.paths) {
 		if !c.matches(allow.paths, path) {
 			continue

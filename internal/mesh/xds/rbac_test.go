@@ -12,6 +12,7 @@ import (
 	matcher "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -310,7 +311,12 @@ func TestCVE_2021_36213_RandomPermissions(t *testing.T) {
 			}
 			path, _, _ := strings.Cut(r.path, "?")
 			seen := &configentry.Request{Method: r.method, Path: path, Header: r.headers}
-			if got, want := allows(rules, r), intention.EvaluateRequest(caller, ourselves, all, defaultAllow, seen, r.hasToken).Allowed; got != want {
+			guarded := pathrules.Guarded(intention.Enforced(all, defaultAllow), defaultAllow)
+			want := intention.EvaluateRequest(caller, ourselves, guarded, defaultAllow, seen, r.hasToken).Allowed
+			if want && !intention.EvaluateRequest(caller, ourselves, all, defaultAllow, seen, r.hasToken).Allowed {
+				t.Fatalf("default allow %v: the guards let %s do %+v\nintentions %+v", defaultAllow, caller, r, all)
+			}
+			if got := allows(rules, r); got != want {
 				t.Fatalf("default allow %v: %s may do %+v: %v, want %v\nintentions %+v\nrules %v", defaultAllow, caller, r, got, want, all, rules)
 			}
 		}

@@ -113,21 +113,9 @@ var CPUSharesUneven = define(Definition{
 	Remedy:   "{remedy}; docs/reference/sidecar.md explains the CPU shares",
 })
 
-// Rules about paths that a request can bypass. Writes and the security review report them.
-var (
-	PathRuleBypassable = define(Definition{
-		Code: "path-rule-bypassable", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
-		What:   "{call}: the JWT of {restriction} is not required, because {allow} also allows these requests without it",
-		Remedy: "add a deny for the same paths after each permission with a JWT",
-	})
-	NormalizationWeakened = define(Definition{
-		Code: "normalization-weakened", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
-		What:   "{setting} weakens every rule about paths: a rule for /public/ also allows {path}",
-		Remedy: "check that no application behind such a rule resolves that path",
-	})
-	PathRulesNotCompared = define(Definition{
-		Code: "path-rules-not-compared", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
-		What:   "{entry} has too many rules about paths to compare them all",
-		Remedy: "check that a deny follows each permission with a JWT that comes before a wider allow",
-	})
-)
+// NormalizationWeakened is a setting with which a request can bypass rules about paths. Writes and the security review report it.
+var NormalizationWeakened = define(Definition{
+	Code: "normalization-weakened", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
+	What:   "{setting} weakens every rule about paths: a rule for /public/ also allows {path}",
+	Remedy: "check that no application behind such a rule resolves that path",
+})

@@ -1,8 +1,6 @@
 package configapi
 
 import (
-	"slices"
-
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -11,17 +9,15 @@ import (
 
 // pathWarnings returns the findings of pathrules about a written entry.
 func (c *change) pathWarnings(caller acl.Caller, kind configentry.Kind, name configentry.Service) (warnings []string) {
-	if !slices.Contains(pathrules.Kinds, kind) {
+	if kind != configentry.KindMesh {
 		return nil
 	}
-	if kind == configentry.KindMesh { // the published client sends no name
-		name = configentry.Service{Name: configentry.MeshName, Scope: kind.ScopeFor(name.Scope)}
-	}
+	name = configentry.Service{Name: configentry.MeshName, Scope: kind.ScopeFor(name.Scope)} // the published client sends no name
 	e := c.entry(c.after, kind, name)
 	if e == nil || !Reads(caller, e) {
 		return nil
 	}
-	for _, f := range pathrules.Check(e, c.intentions.DefaultAllow()) {
+	for _, f := range pathrules.Check(e) {
 		warnings = append(warnings, f.What+"; "+f.Remedy)
 	}
 	return warnings

@@ -134,8 +134,12 @@ func (x *explainer) evaluateRequest(t *TargetExplanation, intentions []intention
 		if _, header := t.request.firstUndecided(final); header != "" {
 			return stageOf(x.problem(finding.ExplainHeaderUnknown, finding.Values{"rule": rule, "header": header}))
 		}
-		if !final.Allowed {
+		if !final.Allowed && !evaluate(guarded, true).Allowed {
 			return stageOf(x.pathSpelling(atTarget, t.request, rule+" denies"))
+		}
+		if !final.Allowed { // a wider allow does not lift the JWT of an earlier one
+			d = withTokens
+			d.Allowed = false
 		}
 	}
 

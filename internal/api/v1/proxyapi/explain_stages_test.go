@@ -196,3 +196,17 @@ func TestExplain_Observations(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_JWTBeforeWiderAllow(t *testing.T) {
+	w := withOrders(t, "http", `{"PathPrefix":"/admin"}`)
+	w.Set(tenancy.Default, `{"Kind":"jwt-provider","Name":"okta","Issuer":"okta",
+		"JSONWebKeySet":{"Remote":{"URI":"https://okta.test/keys"}}}`)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"orders","Sources":[{"Name":"web","Permissions":[
+		{"Action":"allow","HTTP":{"PathPrefix":"/admin"},"JWT":{"Providers":[{"Name":"okta"}]}},
+		{"Action":"allow","HTTP":{"PathPrefix":"/"}}]}]}`)
+	for path, want := range map[string]finding.Code{"/admin": finding.ExplainJWTMissing, "//admin": finding.ExplainPathSpelling, "/a": ""} {
+		if got := w.explainOrders("web", configentry.Request{Path: path}); got.Code != want {
+			t.Errorf("Explain(%s) has the code %q, want %q", path, got.Code, want)
+		}
+	}
+}

@@ -52,22 +52,16 @@ func (r *request) checkIntentions() error {
 	return err
 }
 
-// checkPathRules adds advice. A line would fail pipelines that pass today: with such a rule, and whenever lictor is newer than the servers.
+// checkPathRules adds advice. A line would fail pipelines that pass today: with such a setting, or if lictor is newer than the servers.
 func (r *request) checkPathRules() error {
 	r.report.Advice = []review.Advice{}
-	defaultAllow := slices.ContainsFunc(r.servers, func(s Server) bool { return !s.Settings.IntentionsDeny })
-	for _, kind := range pathrules.Kinds {
-		entries, err := r.entries(kind)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			for _, f := range pathrules.Check(e, defaultAllow) {
-				r.report.Advice = append(r.report.Advice, review.Advice{Code: f.Code, Subject: f.Name, What: f.What, Fix: f.Remedy})
-			}
+	entries, err := r.entries(configentry.KindMesh)
+	for _, e := range entries {
+		for _, f := range pathrules.Check(e) {
+			r.report.Advice = append(r.report.Advice, review.Advice{Code: f.Code, Subject: f.Name, What: f.What, Fix: f.Remedy})
 		}
 	}
-	return nil
+	return err
 }
 
 // wildcardFinding returns the finding for an intention. remote is the peer or sameness group of its source, if any.

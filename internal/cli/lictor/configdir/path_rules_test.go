@@ -18,8 +18,7 @@ func TestApply_WarnsOfPathRules(t *testing.T) {
 			{"Matches": [{"Path": {"Match": "prefix", "Value": %q}}], "Services": [{"Name": %q}]}]}`
 	)
 	for _, tc := range []struct{ entry, want string }{
-		{fmt.Sprintf(intentions, "allow", "/"), "web => API: the JWT of Permissions[0] (prefix /admin) is not required"},
-		{fmt.Sprintf(intentions, "allow", "/orders/"), ""},
+		{fmt.Sprintf(intentions, "allow", "/"), ""},
 		{fmt.Sprintf(intentions, "deny", "/"), ""},
 		{fmt.Sprintf(mesh, `"InsecureDisablePathNormalization": true`), "InsecureDisablePathNormalization weakens"},
 		{fmt.Sprintf(mesh, `"PathWithEscapedSlashesAction": "KEEP_UNCHANGED"`), "KEEP_UNCHANGED weakens"},
@@ -44,7 +43,7 @@ func TestApply_WarnsOfPathRules(t *testing.T) {
 		outputs["the write"] = strings.Join(written.Header().Values("Warning"), "\n")
 
 		for name, output := range outputs {
-			warnings := strings.Count(output, "is not required") + strings.Count(output, "weakens")
+			warnings := strings.Count(output, "weakens")
 			if !strings.Contains(output, tc.want) || warnings != min(1, len(tc.want)) {
 				t.Errorf("%s of %s reports\n%s\nwant only %q", name, tc.entry, output, tc.want)
 			}
