@@ -89,3 +89,19 @@ func TestDoctor_Partitions(t *testing.T) {
 		}
 	}
 }
+
+// The account can have the tasks of another cluster, in a partition that this one lacks.
+func TestDoctor_TasksOfUnknownPartition(t *testing.T) {
+	server := localserver.Start(t)
+	setUpACLs(t, server)
+	newSite(t, server, &misconfiguration{define: []string{"-partition", "other"}, absent: "api"})
+	check := &api.AgentCheck{Name: "disk", Status: api.HealthCritical}
+	node := &api.CatalogRegistration{Node: "n", Address: "127.0.0.1", Check: check}
+	if _, err := server.Client(t).Catalog().Register(node, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	if got := (clitest.Environment{Root: Command()}).Run(t); !strings.Contains(got.Out, "Node n is unhealthy") {
+		t.Errorf("the doctor prints\n%s\nwant the problem in the default partition", got.Out)
+	}
+}

@@ -49,7 +49,7 @@ func (c *Collector) selectPartitions(ctx context.Context) {
 	for _, name := range names {
 		p.Checked = append(p.Checked, &facts.Partition{Name: name, Query: name})
 	}
-	if len(p.Checked) == 1 {
+	if len(names) == 1 && folded(p.Login) == names[0] { // the partition of the tasks may not exist
 		p.Checked[0].Query = p.Login
 	}
 }
