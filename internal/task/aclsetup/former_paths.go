@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/hashicorp/consul/api"
@@ -25,6 +26,7 @@ type FormerPaths struct {
 	// Delay is the number of further calls of Remove in which no controller and no task may have needed a path. During a deployment,
 	// the other revision records its path again in that time, and after an outage the tasks log in again.
 	Delay int
+	Log   *slog.Logger
 
 	unusedCalls map[grant]int
 }
@@ -113,6 +115,8 @@ func (f *FormerPaths) remove(ctx context.Context, client *api.Client, record set
 	if err != nil {
 		return fmt.Errorf("failed to remove the former path %s: %w", former.Value, err)
 	}
+	f.Log.Info("a former path of roles is no longer trusted; jobs that still use it cannot log in",
+		"path", former.Value, "method", former.Name)
 	return f.forget(ctx, client, former, true)
 }
 

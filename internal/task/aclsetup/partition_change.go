@@ -3,6 +3,7 @@ package aclsetup
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/hashicorp/consul/api"
@@ -105,7 +106,7 @@ func planPathRemoval(ctx context.Context, client *api.Client, partition string, 
 	if err != nil {
 		return nil, err
 	}
-	paths := &FormerPaths{Partition: partition, Owner: moduleOwner}
+	paths := &FormerPaths{Partition: partition, Owner: moduleOwner, Log: slog.New(slog.DiscardHandler)} // the caller logs the change
 	own := filter(record.Sorted(), func(g grant) bool { return g.Kind == setuprecord.Path && g.Owner == moduleOwner })
 	removed := filter(own, func(g grant) bool { return !trusts(have, g.Value) })
 	if len(removed) == len(own) && !record.Contains(paths.isFormer) {

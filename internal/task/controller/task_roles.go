@@ -63,7 +63,7 @@ const formerPathDelay = 3
 // removeFormerPaths ends the trust in the paths that the controller's settings have lost.
 func (c *controller) removeFormerPaths(ctx context.Context) error {
 	if c.formerPaths == nil {
-		c.formerPaths = &aclsetup.FormerPaths{Partition: c.partition, Owner: c.taskRoles.Owner, Delay: formerPathDelay}
+		c.formerPaths = &aclsetup.FormerPaths{Partition: c.partition, Owner: c.taskRoles.Owner, Delay: formerPathDelay, Log: c.Log}
 	}
 	return c.formerPaths.Remove(ctx, c.consul, c.resources().Grants(c.taskRoles.Owner))
 }
