@@ -99,7 +99,7 @@ func skippedExtension(field, name string, identity ...any) SkippedCheck {
 }
 
 // checkID accepts values without pointers. Unlike JSON, their text is the same for an empty list and a missing one.
-func checkID(parts ...any) string { return fmt.Sprint(parts) }
+func checkID(parts ...any) string { return fmt.Sprintf("%v", parts) }
 
 func skippedByGateway(g *APIGateway) (all []SkippedCheck) {
 	if g.ExtAuthz.enabled() {
