@@ -103,6 +103,7 @@ func (c *change) warnings(caller acl.Caller, kind configentry.Kind, name confige
 		old, next := c.entry(c.before, kind, name), c.entry(c.after, kind, name)
 		written := differing(next, old)
 		all := slices.Concat(c.jwtWarnings(name, old, next, written), c.auditWarnings(name, written, differing(old, next)))
+		all = append(all, c.allowListWarnings(written)...)
 		if slices.ContainsFunc(differing(next, nil), func(i intention.Intention) bool { return i.ByRequest() }) {
 			all = append(all, c.protocolWarnings(caller, name, name.Covers)...)
 		}
@@ -151,6 +152,18 @@ func (c *change) jwtWarnings(to configentry.Service, old, next *configentry.Entr
 		}
 	}
 	return nil
+}
+
+// allowListWarnings reports permissions that restrict nothing, since they only allow and so does the default.
+func (c *change) allowListWarnings(written []intention.Intention) (warnings []string) {
+	restricts := func(p configentry.Permission) bool { return p.Action == configentry.Deny || p.JWT != nil }
+	for _, i := range written {
+		if c.intentions.DefaultAllow() && i.LeavesRequestsToDefault() && !slices.ContainsFunc(i.Permissions, restricts) {
+			warnings = append(warnings, fmt.Sprintf("%s: all other requests are allowed by the servers' default policy; "+
+				"end the permissions with a deny of /", i.Summary()))
+		}
+	}
+	return warnings
 }
 
 // auditWarnings reports a new denial that audit mode suspends. A switch of the mode has its own warning.
