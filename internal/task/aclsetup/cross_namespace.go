@@ -35,6 +35,10 @@ func CrossNamespaceRule(partition, method string) api.ACLBindingRule {
 // LinkCrossNamespacePolicy makes CrossNamespacePolicy a default of the partition's default namespace. In the default partition
 // that includes the anonymous token.
 func LinkCrossNamespacePolicy(ctx context.Context, client *api.Client, partition string) error {
+	return retryConflicts(func() error { return linkCrossNamespacePolicy(ctx, client, partition) })
+}
+
+func linkCrossNamespacePolicy(ctx context.Context, client *api.Client, partition string) error {
 	ns, _, err := client.Namespaces().Read(tenancy.DefaultName, (&api.QueryOptions{Partition: partition}).WithContext(ctx))
 	if err != nil || ns == nil || readsAcross(ns) {
 		return err
