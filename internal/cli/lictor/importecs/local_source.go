@@ -32,8 +32,8 @@ func (m *move) reportLocalSource(s *service) {
 	switch source {
 	case configentry.SourceLoopback:
 		s.open("", "**Mesh calls come from 127.0.0.1**, as with Service Connect. An application that trusts that address, as PostgreSQL's "+
-			"image does, still trusts every allowed caller, whatever the password. To end that, set `LocalSource = \"instance\"` in "+
-			"`mesh/service-defaults`, and finish step 7.")
+			"image does, still trusts every allowed caller, whatever the password. To end that, set `LocalSource = \"instance\"`, "+
+			"and finish step 7.")
 	case configentry.SourceInstance:
 		s.open("", "**Calls through the mesh come from the task's own address**, and not from 127.0.0.1 as with Service Connect: "+reason+
 			" That matters if a caller forwards a load balancer's headers."+trustLocalhost)
