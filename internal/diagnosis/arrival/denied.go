@@ -109,7 +109,7 @@ func (w *World) rewrites(s configentry.Service) (all []any) {
 // newlyDenied reports whether next denies calls of a pair that old lets through, or may do so.
 func newlyDenied(c *observed.Call, old, next *Rules) (configentry.DeniedCall, bool) {
 	f := next.Forecast(c)
-	if f.Audit || f.Denies == observed.None {
+	if f.Lifted() || f.Denies == observed.None {
 		return configentry.DeniedCall{}, false
 	}
 	if was := old.Decide(c.Source); !old.Lifts(c.Source) && !was.Allowed {

@@ -222,7 +222,7 @@ func (d *differ) deniesObservedCalls(c *comparison) bool {
 			return false
 		}
 		f := d.after.Rules(to).Forecast(call)
-		return !f.Audit && (f.Denies == observed.All || f.Denies == observed.Some)
+		return !f.Lifted() && (f.Denies == observed.All || f.Denies == observed.Some)
 	})
 }
 

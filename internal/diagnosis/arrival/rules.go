@@ -173,7 +173,7 @@ func (r *Rules) RequestRules(d intention.Decision) uint64 {
 // Forecast returns what the rules do with the observed calls of a pair when they are enforced.
 func (r *Rules) Forecast(c *observed.Call) observed.Forecast {
 	d := r.Decide(c.Source)
-	out := observed.Forecast{Denies: observed.All, Audit: d.InMode(r.Audit).Audit}
+	out := observed.Forecast{Denies: observed.All, Audit: r.Audit, Holds: r.Audit && !d.InMode(r.Audit).Audit}
 	switch {
 	case d.Allowed:
 		out.Denies = observed.None

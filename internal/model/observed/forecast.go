@@ -22,11 +22,15 @@ const (
 // the last call, it changes with the intentions.
 type Forecast struct {
 	Denies Extent // none, some, all, or unknown if calls were not checked against the rules for requests that decide
-	Audit  bool   `json:",omitempty"` // audit mode lets the calls through: the destination is in it, and has no exact denial
+	Audit  bool   `json:",omitempty"` // the destination is in audit mode
+	Holds  bool   `json:",omitempty"` // an exact denial decides, which holds despite audit mode
 	// Checked are the requests that the destination's proxy has checked against the current rules for requests, and Denied those
 	// of them that the rules deny.
 	Checked, Denied uint64 `json:",omitempty"`
 }
+
+// Lifted reports whether audit mode lets the calls through.
+func (f Forecast) Lifted() bool { return f.Audit && !f.Holds }
 
 // String describes the effect on the calls.
 func (f Forecast) String() string {
@@ -49,7 +53,7 @@ func (c *Call) AtRisk() bool {
 	if c.Forecast.Denies == "" { // a missing forecast must not hide a risk
 		return c.Decision == WouldDeny || c.Decision == ByRequest
 	}
-	return c.Forecast.Audit && c.Forecast.Denies != None
+	return c.Forecast.Lifted() && c.Forecast.Denies != None
 }
 
 // WouldDenyText returns for people how many calls would be denied: in audit mode by the current intentions, otherwise by those at
@@ -57,11 +61,11 @@ func (c *Call) AtRisk() bool {
 func (c *Call) WouldDenyText() string {
 	n := c.WouldDeny
 	switch f := c.Forecast; {
-	case f.Audit && f.Denies == Unknown, f.Denies == "" && c.Decision == ByRequest:
+	case f.Lifted() && f.Denies == Unknown, f.Denies == "" && c.Decision == ByRequest:
 		return "unknown"
-	case f.Audit && f.Denies == All:
+	case f.Lifted() && f.Denies == All:
 		n = max(n, c.Count-c.Denied)
-	case f.Audit:
+	case f.Lifted():
 		n = f.Denied
 	}
 	return strconv.FormatUint(n, 10)

@@ -96,10 +96,10 @@ func printCalls(w io.Writer, calls []observed.Call) {
 	fmt.Fprintln(table, "Source\tDestination\tDecision\tCalls\tWould be denied\tDenied\tFirst\tLast\tIf enforced")
 	for _, c := range calls {
 		denied, forecast := strconv.FormatUint(c.Denied, 10), "-"
-		if c.Decision == observed.ByRequest && !c.Forecast.Audit {
+		if c.Decision == observed.ByRequest && !c.Forecast.Lifted() {
 			denied = "unknown" // Envoy counts requests by caller only in audit mode
 		}
-		if c.Forecast.Audit {
+		if c.Forecast.Lifted() {
 			forecast = c.Forecast.String()
 		}
 		command.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", callerOf(&c), c.Destination.String(), string(c.Decision),

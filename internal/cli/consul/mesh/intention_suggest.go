@@ -113,7 +113,7 @@ func (s *suggestion) printSummary(w io.Writer) {
 	}
 	for _, skipped := range s.Skipped {
 		c, note := &skipped.Call, ""
-		if c.Forecast.Audit && c.Forecast.Denies != observed.All {
+		if c.Forecast.Lifted() && c.Forecast.Denies != observed.All {
 			note = "; if enforced: " + c.Forecast.String()
 		}
 		command.Fprintf(w, "Skipped: %s => %s: %s%s\n", callerOf(c), c.Destination.String(), skipped.Reason, note)

@@ -321,7 +321,7 @@ func (m *moveState) withoutNames(s *movingService) (callers []string) {
 // deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
 func (m *moveState) deniedCallers(s *movingService) (callers []string) {
 	for _, c := range m.observed.Calls {
-		if c.Destination != s.id || c.Forecast.Audit || c.Forecast.Denies != observed.All {
+		if c.Destination != s.id || c.Forecast.Lifted() || c.Forecast.Denies != observed.All {
 			continue
 		}
 		if !m.mesh.Rules(s.id).DeniesByName(c.Source) {
