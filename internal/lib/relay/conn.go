@@ -12,6 +12,9 @@ import (
 type Conn struct {
 	// TLS, if set, carries the data. It must run over Transport.
 	TLS *tls.Conn
+	// EndsTCP makes CloseWrite send a FIN after the alert of TLS. The end that does so first keeps the connection in TIME_WAIT, which
+	// costs a server nothing, and a client one of its ports.
+	EndsTCP bool
 
 	socket *socket
 	buffer Buffer
@@ -68,7 +71,11 @@ func (c *Conn) CloseWrite() error {
 		return c.socket.CloseWrite()
 	}
 	c.socket.noWriteDeadline.Store(true) // crypto/tls gives its alert 5 s, but a slow reader can take longer to make room
-	return c.TLS.CloseWrite()
+	err := c.TLS.CloseWrite()
+	if err == nil && c.EndsTCP {
+		_ = c.socket.CloseWrite() // the alert has ended the data, and the peer may have closed since
+	}
+	return err
 }
 
 // Close implements Side.

@@ -121,6 +121,7 @@ func (in *public) open(ctx context.Context, remote *reuse.Conn, conn *connection
 		return nil
 	}
 	remote.ResetAtExit() // Envoy takes a close without close_notify for the end of the data
+	remote.Socket.EndsTCP = true
 	in.proxy.peers.Watch(raw, func() {})
 	c := &openConn{client: remote, server: local, traffic: in.traffic, describe: func() []any {
 		return []any{"direction", "inbound", "source", conn.source.URI(), "address", raw.RemoteAddr()}
