@@ -120,7 +120,7 @@ func TestExplain_Request(t *testing.T) {
 	check("web", "api", "/a", false, false, "api uses TCP", `Protocol = "http"`)
 	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
 	check("web", "api", "/a", false, true, "rule 3 (prefix /a) allows the request", "")
-	check("web", "api", "/admin", false, true, "rule 3 (prefix /a) allows the request", "") // allowed by the next permission
+	check("web", "api", "/admin", false, false, "the request has no JWT", "with a JWT from okta") // despite the wider permission
 	check("web", "api", "/admin", true, true, "rule 2 (prefix /admin, JWT) allows the request", "")
 	check("web", "api", "/secret", true, false, "rule 1 (prefix /secret) denies the request", "that allows GET /secret, before")
 	check("web", "api", "/x", false, false, "no rule matches the request", "add a rule to the intention web => api that allows GET /x")
