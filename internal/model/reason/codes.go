@@ -46,6 +46,7 @@ const (
 	NoLeader        Code = "NO_LEADER"        // the cluster has no leader; retry
 	NotLeader       Code = "NOT_LEADER"       // the peering stream was opened at a follower; try another server
 	DiskFull        Code = "DISK_FULL"        // the disk of the data directory is full
+	NotSaved        Code = "NOT_SAVED"        // the write is in force, but not yet in the servers' bucket; do not send it again
 	UpgradeRequired Code = "UPGRADE_REQUIRED" // the write needs an upgrade of all servers
 )
 
