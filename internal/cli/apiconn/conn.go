@@ -40,6 +40,9 @@ type Conn struct {
 	// to set it, because the default of the server is unknown.
 	Wait time.Duration
 
+	// OnUnsaved is apiclient.AcceptUnsaved.Report, for a command that must not just continue and fail at its end; may be nil.
+	OnUnsaved func(text string) (accept bool)
+
 	loginToken string // of lictor login, once the servers have proved that they know it
 }
 
@@ -100,8 +103,17 @@ func (c *Conn) Open(env *command.Env) (*api.Client, error) {
 	if err != nil {
 		return nil, command.Errorf("Error connecting to Consul agent: %w", err)
 	}
-	config.HttpClient.Transport = &filterNotes{config.HttpClient.Transport, env, config.Token}
+	c.wrapTransport(env, config)
 	return client, nil
+}
+
+// wrapTransport adds the handling of responses that all commands share to a configuration that apiclient.Open has completed.
+func (c *Conn) wrapTransport(env *command.Env, config *api.Config) {
+	transport := AcceptUnsaved(env, config.HttpClient.Transport)
+	if c.OnUnsaved != nil {
+		transport = apiclient.AcceptUnsaved{RoundTripper: config.HttpClient.Transport, Report: c.OnUnsaved}
+	}
+	config.HttpClient.Transport = &filterNotes{transport, env, config.Token}
 }
 
 // Config returns the configuration of an API client. Without a token from Secret it has that of lictor login, if any.

@@ -87,7 +87,7 @@ func (c *Conn) do(ctx context.Context, env *command.Env, in Call) (*http.Respons
 	if err != nil {
 		return nil, err
 	}
-	config.HttpClient.Transport = &filterNotes{config.HttpClient.Transport, env, config.Token}
+	c.wrapTransport(env, config)
 	req.Close = true // the HTTP client is not reused
 	return config.HttpClient.Do(req)
 }

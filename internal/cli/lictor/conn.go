@@ -8,8 +8,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
@@ -44,7 +46,7 @@ func (c *Conn) Override(config *api.Config) {
 	}
 }
 
-func (c *Conn) Open() (*api.Client, error) {
+func (c *Conn) Open(env *command.Env) (*api.Client, error) {
 	config := aclsetup.Config()
 	c.Override(config)
 	if err := logins.Apply(textfile.Getenv, config); err != nil {
@@ -54,6 +56,6 @@ func (c *Conn) Open() (*api.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the servers: %w", err)
 	}
-	config.HttpClient.Transport = apiclient.Transport{RoundTripper: config.HttpClient.Transport}
+	config.HttpClient.Transport = apiclient.Transport{RoundTripper: apiconn.AcceptUnsaved(env, config.HttpClient.Transport)}
 	return client, nil
 }

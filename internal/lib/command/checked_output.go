@@ -12,10 +12,11 @@ import (
 // output stores the first write error, because most commands print with functions whose errors are not checked.
 type output struct {
 	io.Writer
-	mu   sync.Mutex // guards err and note
-	err  error
-	note string      // printed to Err after the output
-	used atomic.Bool // the output may have content
+	mu      sync.Mutex // guards err, note and failure
+	err     error
+	note    string      // printed to Err after the output
+	failure string      // see FailAtEnd
+	used    atomic.Bool // the output may have content
 }
 
 func (o *output) Write(b []byte) (int, error) {
@@ -40,6 +41,16 @@ func (e *Env) Note(text string) {
 	}
 }
 
+// FailAtEnd lets the command continue, and then prints text to Err and exits with ExitFailure, whatever the command returns. A later text
+// replaces an earlier one.
+func (e *Env) FailAtEnd(text string) {
+	if o, ok := e.Out.(*output); ok {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.failure = text
+	}
+}
+
 // readTogether reports whether both streams go to the same reader, as after 2>&1: a note would be part of the JSON.
 func readTogether(out, err io.Writer) bool {
 	a, ok := out.(*os.File)
@@ -52,11 +63,11 @@ func readTogether(out, err io.Writer) bool {
 	return failed == nil && failed2 == nil && os.SameFile(first, second) && !term.IsTerminal(int(a.Fd()))
 }
 
-// result returns the note and the first write error.
-func (o *output) result() (note string, err error) {
+// result returns the note, the text of FailAtEnd and the first write error.
+func (o *output) result() (note, failure string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.note, o.err
+	return o.note, o.failure, o.err
 }
 
 // RawOut returns the unwrapped Out: for child processes with direct output, for terminals, and for logs, where write

@@ -120,13 +120,17 @@ func Run(ctx context.Context, env *Env, root *Command, args []string) int {
 	checked := *env
 	checked.Out, checked.root = out, root
 	code := root.dispatch(ctx, &checked, root.Name, exitUnknownCommand, args)
-	note, err := out.result()
+	note, failure, err := out.result()
 	if note != "" && (code != 0 || !out.used.Load() || !readTogether(env.Out, env.Err)) {
 		fmt.Fprintln(env.Err, note)
 	}
 	if err != nil && code == 0 {
 		_, _ = Fprintf(env.Err, "The output is incomplete because writing it failed: %v\n", err)
-		return ExitFailure
+		code = ExitFailure
+	}
+	if failure != "" {
+		_, _ = Fprintf(env.Err, "%s\n", Lines(failure))
+		code = ExitFailure
 	}
 	return code
 }

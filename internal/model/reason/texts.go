@@ -56,6 +56,9 @@ var knownTexts = []knownText{
 	{[]int{409}, `\{\s*"Results":\s*null,\s*"Errors":\s*\[\s*\{\s*"OpIndex":\s*\d+,\s*` +
 		`"What":\s*"failed to (?:set|delete) key (?:[^"\\]|\\.)*, index is stale"`, info{code: IndexStale}},
 
+	// Only Lictor.
+	{[]int{503}, `the write is in force, but not yet safe`, info{code: NotSaved}},
+
 	// Only Consul.
 	{[]int{403, 500}, `(?:Throttling\w*: |received error code \d+[^<]*<ErrorResponse(?s:.*)<Code>Throttling\w*</Code>)`,
 		info{code: Throttled}},

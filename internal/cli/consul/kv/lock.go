@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -71,6 +72,18 @@ func lock() *command.Command {
 			}
 			f.timeout = cmp.Or(f.timeout, f.try)
 			f.Wait = max(f.timeout, apiconn.MaxWait) // one blocking query may wait until the timeout
+
+			// Only the release may be unsaved. The slot of a semaphore is an ordinary write: if a recovery lost it while the command
+			// runs, there would be a holder too many.
+			var releasing atomic.Bool
+			f.OnUnsaved = func(text string) bool {
+				if !releasing.Load() {
+					env.Note("The command was not run, and its session expires. Try again once the servers can save writes.")
+					return false
+				}
+				apiconn.FailUnsaved(env, text)
+				return true
+			}
 			client, err := f.Open(env)
 			if err != nil {
 				return err
@@ -79,6 +92,12 @@ func lock() *command.Command {
 			if err != nil {
 				return command.Errorf("Lock setup failed: %w", err)
 			}
+			unlock := l.unlock
+			l.unlock = func() error {
+				releasing.Store(true)
+				return unlock()
+			}
+
 			ctx, stop := procgroup.Context(ctx)
 			defer stop()
 			return f.hold(ctx, env, l, args[1:])

@@ -118,6 +118,11 @@ func snapshotAgent() *command.Command {
 			ctx, stop := procgroup.Context(ctx)
 			defer stop()
 			b.Answer, b.Wait = snapshotTimeout, apiconn.MaxWait
+			// Snapshots matter most while the servers' bucket fails. The servers never grant a lock that is not saved.
+			b.OnUnsaved = func(text string) bool {
+				log.warnf("The servers have not saved a write of the snapshot agent: %s", text)
+				return true
+			}
 			to, err := c.storage(ctx, env, credentials)
 			if err != nil {
 				return command.Errorf("Error opening storage: %w", err)

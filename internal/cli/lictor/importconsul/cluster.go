@@ -17,10 +17,12 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/reason"
@@ -60,7 +62,7 @@ func openOld(address, tokenFile, caFile string) (*cluster, error) {
 	return newCluster("old", config.Address, config), nil
 }
 
-func openNew(conn *lictor.Conn) (*cluster, error) {
+func openNew(env *command.Env, conn *lictor.Conn) (*cluster, error) {
 	config := aclsetup.Config()
 	conn.Override(config)
 	if err := logins.Apply(textfile.Getenv, config); err != nil {
@@ -69,6 +71,7 @@ func openNew(conn *lictor.Conn) (*cluster, error) {
 	if _, err := apiclient.Open(config); err != nil { // splits the address, and reads the files
 		return nil, fmt.Errorf("invalid connection settings for the new cluster: %w", err)
 	}
+	config.HttpClient.Transport = apiconn.AcceptUnsaved(env, config.HttpClient.Transport)
 	return newCluster("new", config.Scheme+"://"+config.Address+config.PathPrefix, config), nil
 }
 
@@ -124,7 +127,8 @@ func (c *cluster) do(ctx context.Context, r request, read func(*http.Response) e
 		if err == nil {
 			return nil
 		}
-		if rejected(err) || isCertificateError(err) || errors.Is(err, errNewCluster) || time.Now().After(deadline) || !wait.Wait(ctx) {
+		final := rejected(err) || isCertificateError(err) || errors.Is(err, errNewCluster) || reason.Is(err, reason.NotSaved)
+		if final || time.Now().After(deadline) || !wait.Wait(ctx) {
 			path, _, _ := strings.Cut(r.path, "?")
 			return fmt.Errorf("request to the %s cluster: %s /v1/%s: %w", c.name, r.method, path, err)
 		}

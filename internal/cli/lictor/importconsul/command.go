@@ -88,7 +88,7 @@ management token of the old cluster, and an admin's login to the new one.`,
 			if err != nil {
 				return err
 			}
-			to, err := openNew(&conn)
+			to, err := openNew(env, &conn)
 			if err != nil {
 				return err
 			}

@@ -54,7 +54,7 @@ service instances, and gives the new cluster its own root certificate.`,
 			if len(args) > 0 {
 				return command.UsageErrorf("unexpected argument %q", args[0])
 			}
-			to, err := openNew(&conn)
+			to, err := openNew(env, &conn)
 			if err != nil {
 				return err
 			}

@@ -60,14 +60,14 @@ func (o *options) revokePerson(ctx context.Context, env *command.Env, path strin
 	var done revocation.PersonPlan
 	call := apiconn.Call{Method: http.MethodPut, Path: path, Body: revocation.PersonOptions{Force: o.Force}}
 	if _, err := o.conn.Raw(ctx, env, call, &done); err != nil {
-		return fmt.Errorf("the servers did not confirm the revocation; run the command again: %w", err)
+		return unconfirmed(err)
 	}
 	command.Fprintf(env.Out, "Revoked. %s cannot log in.\n", done.Name)
 	if !slices.Equal(remaining(plan), remaining(&done)) {
 		fmt.Fprintln(env.Out, "The list has changed since the plan.")
 		printRemaining(env, &done)
 	}
-	return o.awaitBackup(ctx, env).print(env)
+	return nil
 }
 
 func (o *options) admitPerson(ctx context.Context, env *command.Env, path string) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
 
@@ -35,8 +36,7 @@ With -person, the command deletes the tokens from that person's logins, and deni
 use -undo. It lists the static tokens and snapshots that the person still has, and the certificates and
 other secrets that they could have obtained. You need the role admin, or the permission acl:write.
 
-Exit code 2 means that the revocation is stored, but may be incomplete. Either the listed proxies have not
-confirmed it, or it is not yet in the S3 bucket from which the servers recover.
+Exit code 2 means that the revocation is stored, but the listed proxies have not confirmed it.
 
 From outside the VPC, run lictor connect first.`
 
@@ -147,11 +147,19 @@ func (o *options) revoke(ctx context.Context, env *command.Env, target string) e
 			return errors.New("nothing was revoked: it has stopped since the plan. For each task and service in the plan, " +
 				"run the command with its full ID or name, and add -force")
 		}
-		return fmt.Errorf("the servers did not confirm the revocation; run the command again: %w", err)
+		return unconfirmed(err)
 	}
 	done.TaskARN = plan.TaskARN // only the preview was requested with what the operator typed
 	defer printNextSteps(env, &done)
 	return o.await(ctx, env, &done)
+}
+
+// unconfirmed returns the error for a revocation without a result.
+func unconfirmed(err error) error {
+	if reason.Is(err, reason.NotSaved) {
+		return fmt.Errorf("the servers have accepted the revocation; check it with lictor revoke -list: %w", err)
+	}
+	return fmt.Errorf("the servers did not confirm the revocation; run the command again: %w", err)
 }
 
 // printNextSteps prints what the revocation leaves to the operator.

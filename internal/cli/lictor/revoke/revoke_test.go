@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
@@ -17,9 +18,9 @@ import (
 func TestCommand_Outcomes(t *testing.T) {
 	const old = `{"Service":{"Name":"api","Namespace":"default","Partition":"default"},"ID":"api-1","State":"unsupported"}`
 	for _, tc := range []struct {
-		args, input, proxies, backup, want string
-		code                               int
-		writes                             bool
+		args, input, proxies, want string
+		code                       int
+		writes, unsaved            bool
 	}{
 		{args: "-task known", input: "yes\n", want: "All connected proxies have confirmed", writes: true},
 		{args: "-task known", input: "y\n", want: "nothing was revoked", code: 1},
@@ -33,7 +34,8 @@ func TestCommand_Outcomes(t *testing.T) {
 		{args: "-yes -service stopping", want: "add -force", code: 1},
 		{args: "-plan -service gateway", want: "nothing was revoked: Revoke its tasks.\n", code: 1},
 		{args: "-plan -task known", want: "you must stop it: aws ecs stop-task"},
-		{args: "-yes -task known", backup: `"Enabled":true,"SavedIndex":9`, want: "is in the bucket", writes: true},
+		{args: "-yes -task known", unsaved: true, want: "--task known\nError: " + clitest.UnsavedText, code: 1, writes: true},
+		{args: "-yes -task known", unsaved: true, proxies: old, want: "api-1 of api cannot enforce", code: 1, writes: true},
 		{args: "-plan -service unsigned", want: "! No CA.\nThis will:\n  - refuse"},
 		{args: "-yes -service unsigned", want: "add -now or -force", code: 1},
 		{args: "-yes -now -service unsigned", want: "Revoked", writes: true},
@@ -41,7 +43,7 @@ func TestCommand_Outcomes(t *testing.T) {
 		{args: "-list", want: "task known"},
 	} {
 		var written atomic.Bool
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var opts revocation.Options
 			put := r.Method == http.MethodPut
 			if put && (json.NewDecoder(r.Body).Decode(&opts) != nil || opts.Force != strings.Contains(tc.args, "-force")) {
@@ -51,7 +53,7 @@ func TestCommand_Outcomes(t *testing.T) {
 			case r.URL.Path == revocation.Path:
 				fmt.Fprintf(w, `{"Records":[{"Task":"known"}],"Proxies":[%s]}`, tc.proxies)
 			case name == "backup":
-				fmt.Fprintf(w, "{%s}", tc.backup)
+				t.Errorf("revoke %s read the state of the bucket", tc.args)
 			case name == "gateway":
 				fmt.Fprint(w, `{"Kind":"mesh-gateway","Warnings":["Revoke its tasks."]}`)
 			case name == "unsigned" && !put:
@@ -64,7 +66,8 @@ func TestCommand_Outcomes(t *testing.T) {
 				written.Store(put)
 				fmt.Fprintf(w, `{"Task":"known","TaskARN":"arn:aws:ecs:eu-west-1:1:task/Prod/known","Tokens":["a1"],"Known":%t}`, name == "known")
 			}
-		}))
+		})
+		server := httptest.NewServer(&clitest.FailingBucket{API: api, Saved: func(*http.Request) bool { return !tc.unsaved }})
 		var out strings.Builder
 		env := &command.Env{In: strings.NewReader(tc.input), Out: &out, Err: &out, Getenv: func(string) string { return "" }}
 		root := &command.Command{Name: "lictor", Sub: []*command.Command{Command()}}

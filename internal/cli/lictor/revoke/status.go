@@ -1,7 +1,6 @@
 package revoke
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,9 +43,7 @@ func (o *options) await(ctx context.Context, env *command.Env, plan *revocation.
 		fmt.Fprintln(env.Out, "Waiting for the new certificates. The servers finish the revocation even if this command is interrupted.")
 	}
 	list, err := o.poll(ctx, env, 2*revocation.RenewalTimeout, func(l revocation.List) bool { return isEnforced(plan, l) })
-	var backup backupResult
 	if err == nil && isEnforced(plan, list) {
-		backup = o.awaitBackup(ctx, env) // before the last read of the list, which shows if a recovery has lost the record
 		list, err = o.poll(ctx, env, confirmTimeout, isSettled)
 	}
 	if err == nil && !isEnforced(plan, list) {
@@ -56,7 +53,7 @@ func (o *options) await(ctx context.Context, env *command.Env, plan *revocation.
 		return fmt.Errorf("the servers have accepted the revocation; check it with lictor revoke -list: %w", err)
 	}
 	fmt.Fprintf(env.Out, "Revoked. The record expires at %s.\n", plan.Expires.Format(time.RFC3339))
-	return cmp.Or(printProxies(env, list.Proxies), backup.print(env))
+	return printProxies(env, list.Proxies)
 }
 
 // isEnforced reports whether list has each record of plan, with its renewal finished.

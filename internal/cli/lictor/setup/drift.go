@@ -27,7 +27,7 @@ var driftLines = map[review.ID]bool{
 // showDrift prints the findings of the security review for the file's partitions, and reports whether any is drift. No plan removes
 // what an operator has added, since running tasks may depend on it.
 func (f *SetupFile) showDrift(ctx context.Context, env *command.Env, c *lictor.Conn, accepted review.Acceptances) (found bool, err error) {
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil {
 		return false, err
 	}

@@ -56,7 +56,7 @@ func (f *SetupFile) planPeople(ctx context.Context, client *api.Client, destroy 
 
 // warnOfPeople prints what is valid in the mapping, but likely a mistake.
 func (f *SetupFile) warnOfPeople(ctx context.Context, env *command.Env, c *lictor.Conn, destroy bool) error {
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil || !f.hasPeople() {
 		return err
 	}

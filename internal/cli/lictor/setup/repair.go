@@ -57,7 +57,7 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 			return fmt.Errorf("-partition: %w", err)
 		}
 	}
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func newSite(t *testing.T, fixture awslocal.Fixture, configFiles ...string) *sit
 	t.Setenv("CONSUL_HTTP_ADDR", server.URL())
 	t.Setenv("CONSUL_HTTP_TOKEN", localserver.Management)
 	t.Setenv("CONSUL_CACERT", server.Files.CA)
-	s.client, err = new(lictor.Conn).Open()
+	s.client, err = new(lictor.Conn).Open(&command.Env{})
 	s.must(err)
 	return s
 }

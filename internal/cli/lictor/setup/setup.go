@@ -144,7 +144,7 @@ settings, shows what would change, and asks before it writes. You can run it aga
 			case !yes && !lictor.Confirmed(env):
 				return errors.New("nothing was changed")
 			}
-			client, err := c.Open()
+			client, err := c.Open(env)
 			if err != nil {
 				return err
 			}
@@ -182,7 +182,7 @@ func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 
 // plan compares the file with the cluster and the secrets.
 func (f *SetupFile) plan(ctx context.Context, env *command.Env, c *lictor.Conn, destroy bool) ([]change, error) {
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil {
 		return nil, err
 	}

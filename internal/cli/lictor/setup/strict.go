@@ -31,7 +31,7 @@ func (f *SetupFile) isStrict() bool { return f.Strict != nil && *f.Strict }
 
 // showDenied prints whose next login the plan might deny.
 func (f *SetupFile) showDenied(ctx context.Context, env *command.Env, c *lictor.Conn) error {
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil {
 		return err
 	}

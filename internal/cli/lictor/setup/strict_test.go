@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -140,7 +141,7 @@ func TestStrict_CapturedLogin(t *testing.T) {
 	second := localserver.Start(t)
 	t.Setenv("CONSUL_HTTP_ADDR", second.URL())
 	t.Setenv("CONSUL_CACERT", second.Files.CA)
-	s.client, err = new(lictor.Conn).Open()
+	s.client, err = new(lictor.Conn).Open(&command.Env{})
 	s.must(err)
 	s.setup(file, "-yes")
 	s.send(services, captured, otherID)

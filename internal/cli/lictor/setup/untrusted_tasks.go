@@ -9,7 +9,7 @@ import (
 
 // showUntrusted prints the running tasks whose roles might not be trusted after the plan.
 func (f *SetupFile) showUntrusted(ctx context.Context, env *command.Env, c *lictor.Conn, destroy bool) error {
-	client, err := c.Open()
+	client, err := c.Open(env)
 	if err != nil {
 		return err
 	}
