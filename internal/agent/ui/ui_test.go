@@ -38,6 +38,8 @@ type site struct {
 	missing func(path string) bool
 	hidden  string
 	failure func(http.ResponseWriter)
+
+	wrapAPI func(http.Handler) http.Handler // may be nil
 }
 
 func newSite(t testing.TB, change ...func(*routestest.Served)) *site {
@@ -60,6 +62,9 @@ func newSite(t testing.TB, change ...func(*routestest.Served)) *site {
 					return
 				case s.failure != nil:
 					s.failure(w)
+					return
+				case s.wrapAPI != nil:
+					s.wrapAPI(api).ServeHTTP(w, r)
 					return
 				case s.missing != nil && s.missing(r.URL.Path):
 					http.NotFound(w, r)

@@ -22,17 +22,18 @@ import (
 const unsetValue = "?"
 
 // client returns an API client that sends requests with secret, on behalf of the browser that sent r.
-func (u *UI) client(r *http.Request, secret logging.Secret) (*api.Client, error) {
+func (u *UI) client(r *Request, secret logging.Secret) (*api.Client, error) {
 	orUnsaid := func(name string) string {
 		if v := r.URL.Query().Get(name); v != "" {
 			return v
 		}
 		return unsetValue
 	}
+	transport := apiclient.AcceptUnsaved{RoundTripper: &apiTransport{u, r.Request, secret}, Report: r.acceptUnsaved}
 	return api.NewClient(&api.Config{
 		Address: "agent", Scheme: "http", Token: unsetValue, Partition: orUnsaid("partition"), Namespace: orUnsaid("ns"),
 		HttpClient: &http.Client{
-			Transport:     apiclient.Transport{RoundTripper: &apiTransport{u, r, secret}},
+			Transport:     apiclient.Transport{RoundTripper: transport},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	})

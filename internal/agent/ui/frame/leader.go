@@ -94,9 +94,12 @@ func (u *UI) untilLeaderChange(parent context.Context, leaderless bool) (ctx con
 	}
 }
 
-// withBanner puts a notice before the content of a page while there is no leader. If that has changed during the request, parts
-// of the content are from before, and a marker makes the browser load it again.
+// withBanner puts a notice before the content of a page after an unsaved write, and while there is no leader. If the latter has changed
+// during the request, parts of the content are from before, and a marker makes the browser load it again.
 func (u *UI) withBanner(r *Request, content []byte) []byte {
+	if r.followsUnsaved() {
+		content = append(u.execute("unsaved", r), content...)
+	}
 	leaderless := u.leaderless()
 	if leaderless != r.wasLeaderless {
 		content = slices.Concat(content, []byte(`<span id="outdated" hidden></span>`))

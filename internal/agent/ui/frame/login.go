@@ -30,7 +30,7 @@ func (u *UI) authenticate(w http.ResponseWriter, r *Request) bool {
 			return false
 		}
 	}
-	client, err := u.client(r.Request, secret)
+	client, err := u.client(r, secret)
 	if err != nil {
 		u.showError(w, r, err)
 		return false
@@ -149,7 +149,7 @@ func (u *UI) ownAddress(address string) string {
 func (u *UI) startSession(r *Request) (string, error) {
 	secret := logging.Secret(strings.TrimSpace(r.PostForm.Get("secret")))
 	var err error
-	if r.Client, err = u.client(r.Request, secret); err != nil {
+	if r.Client, err = u.client(r, secret); err != nil {
 		return "", err
 	}
 	if method, bearer := strings.TrimSpace(r.PostForm.Get("method")), strings.TrimSpace(r.PostForm.Get("bearer")); method != "" {
@@ -196,7 +196,8 @@ func (u *UI) startLoginSession(r *Request, t *api.ACLToken) string {
 // expiration.
 func (u *UI) deleteLoginTokens(r *Request) {
 	for _, secret := range u.sessions.takeUnusedTokens() {
-		if client, err := u.client(r.WithContext(context.WithoutCancel(r.Context())), secret); err == nil { // continues after the browser has closed the connection
+		detached := &Request{Request: r.WithContext(context.WithoutCancel(r.Context()))} // outlasts the browser's connection
+		if client, err := u.client(detached, secret); err == nil {
 			_, _ = client.ACL().Logout(nil)
 		}
 	}

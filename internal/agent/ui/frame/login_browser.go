@@ -63,7 +63,7 @@ func (u *UI) callback(w http.ResponseWriter, r *Request) {
 		return
 	}
 	r.URL.RawQuery = url.Values{"partition": own["partition"], "ns": own["ns"]}.Encode()
-	client, err := u.client(r.Request, "")
+	client, err := u.client(r, "")
 	if err != nil {
 		u.showError(w, r, err)
 		return

@@ -69,6 +69,7 @@ type Request struct {
 	wasLeaderless bool          // at the start of the request
 	since         uint64        // index of the content in the browser; 0 for a new page
 	index         atomic.Uint64 // highest index of the reads with Follow
+	unsaved       atomic.Bool   // the servers' bucket lacks a write of this request
 }
 
 type followedKey struct{}

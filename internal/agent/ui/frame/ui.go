@@ -178,7 +178,7 @@ func (u *UI) serve(w http.ResponseWriter, r *Request, page *Page) {
 	if r.Method == http.MethodPost {
 		next, err := u.handleForm(w, r, page)
 		if err == nil && next != "" {
-			http.Redirect(w, r.Request, next, http.StatusSeeOther)
+			http.Redirect(w, r.Request, r.markUnsaved(next), http.StatusSeeOther)
 			return
 		}
 		if err != nil {
