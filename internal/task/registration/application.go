@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/lib/backoff"
 )
 
@@ -44,8 +46,18 @@ func (t *Catalog) followApplication(ctx context.Context, h Health) error {
 		return fmt.Errorf("failed to register where the application listens: %w", err)
 	}
 	t.unsent = false
+	t.amended = true
 	backoff.For(ctx, proxyDelay)
 	return nil
+}
+
+// lacksAmendment reports whether a service in the catalog is from before a change by followApplication.
+func (t *Catalog) lacksAmendment(stored *api.AgentService) bool {
+	service, proxy := t.entries[0].Service, t.Proxy().Service
+	if stored.ID == service.ID && stored.Meta[metaUnusedPorts] != service.Meta[metaUnusedPorts] {
+		return true
+	}
+	return stored.ID == proxy.ID && stored.Proxy != nil && stored.Proxy.LocalServiceAddress != proxy.Proxy.LocalServiceAddress
 }
 
 // followApplication registers where the application listens.

@@ -28,6 +28,7 @@ type Catalog struct {
 	entries []*api.CatalogRegistration
 	sent    map[string]containerStatus // last ECS status sent to the servers, by check
 	unsent  bool                       // entries have a change that the servers may lack
+	amended bool                       // entries have changed since the first registration
 	unused  []int                      // the ports in metaUnusedPorts
 
 	readTimeout time.Duration // stopbudget.Update, except in tests
@@ -165,13 +166,16 @@ func (t *Catalog) registerAgain(ctx context.Context) error {
 }
 
 // readChecks reads the task's checks in the catalog. The error has status 409 if one is missing. Report sends those again that
-// have another status, as in a snapshot from when the task was starting.
+// have another status, as in a snapshot from when the task was starting, and likewise the entries if they lack an amendment.
 func (t *Catalog) readChecks(ctx context.Context) error {
 	var reads []txnOp
 	for _, e := range t.entries {
 		for _, c := range e.Checks {
 			key := checkBody{Node: c.Node, CheckID: c.CheckID, Namespace: c.Namespace, Partition: c.Partition}
 			reads = append(reads, txnOp{Check: &checkOp{api.CheckGet, key}})
+		}
+		if t.amended {
+			reads = append(reads, serviceOp(api.ServiceGet, e))
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.readTimeout) // a server that does not respond must not delay updates
@@ -183,6 +187,9 @@ func (t *Catalog) readChecks(ctx context.Context) error {
 	for _, r := range response.Results {
 		if r != nil && r.Check != nil && r.Check.Status != checkStatus(t.sent[r.Check.CheckID].health == taskmeta.Healthy) {
 			delete(t.sent, r.Check.CheckID)
+		}
+		if r != nil && r.Service != nil && t.lacksAmendment(r.Service) {
+			t.unsent = true
 		}
 	}
 	return nil
