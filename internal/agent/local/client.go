@@ -21,7 +21,7 @@ func NewClient(t http.RoundTripper, partition string) (*api.Client, error) {
 	return api.NewClient(&api.Config{
 		Address: "agent", Scheme: "http", Token: noToken, Namespace: tenancy.DefaultName, Partition: cmp.Or(partition, tenancy.DefaultName),
 		HttpClient: &http.Client{
-			Transport:     apiclient.Transport{RoundTripper: stripToken{t}},
+			Transport:     apiclient.Transport{RoundTripper: apiclient.MarkRepeated{RoundTripper: stripToken{t}}},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	})

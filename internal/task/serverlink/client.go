@@ -60,6 +60,13 @@ func newClient(settings *api.Config, timeout time.Duration) (*api.Client, error)
 
 	// Open has set HttpClient if it was nil, or if the address is a Unix socket.
 	settings.HttpClient.Timeout = timeout
-	settings.HttpClient.Transport = apiclient.Transport{RoundTripper: settings.HttpClient.Transport}
+
+	// Tasks and controllers go on while the servers' bucket fails, which the servers report themselves. They write only what they
+	// have found missing, and do so again if a recovery has lost it.
+	transport := apiclient.AcceptUnsaved{
+		RoundTripper: apiclient.MarkRepeated{RoundTripper: settings.HttpClient.Transport},
+		Report:       func(string) bool { return true },
+	}
+	settings.HttpClient.Transport = apiclient.Transport{RoundTripper: transport}
 	return client, nil
 }

@@ -10,6 +10,9 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/model/reason"
 )
 
 // probeInterval is the time between the probes of a server that works, but has not responded to a request yet. It is longer than
@@ -112,7 +115,8 @@ func (l *Link) recordResponse(pool *pool, response *http.Response) {
 		l.clockOffset.Store(int64(time.Since(date)))
 	}
 
-	serverError := response.StatusCode >= http.StatusInternalServerError
+	unsaved := response.Header.Get(apiclient.ReasonHeader) == string(reason.NotSaved) // all servers share the bucket
+	serverError := response.StatusCode >= http.StatusInternalServerError && !unsaved
 	if !serverError && response.StatusCode != http.StatusTooManyRequests {
 		l.choice.responded(pool.host)
 		return
