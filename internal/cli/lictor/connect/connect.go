@@ -107,7 +107,7 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 		}
 		if temporary != nil {
 			defer func() {
-				if _, err := endLogin(context.WithoutCancel(ctx), t.Server, temporary); err != nil {
+				if _, err := endLogin(context.WithoutCancel(ctx), env, t.Server, temporary, warnUnsaved); err != nil {
 					command.Fprintf(env.Err, "Warning: the token of this connection stays valid until it expires: %v\n", err)
 				}
 			}()

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -56,11 +57,24 @@ const (
 func lacksMethod(err error) bool { return reason.Is(err, reason.ACLObjectNotFound) }
 
 // logOut deletes a token at the servers that have issued it.
-func logOut(ctx context.Context, server *logins.Server, secret string) error {
-	if err := server.Call(ctx, "/v1/acl/logout", secret, struct{}{}, new(any)); !reason.TokenUnknown(err) {
-		return err
+func logOut(ctx context.Context, env *command.Env, server *logins.Server, secret string, unsaved reportUnsaved) error {
+	err := server.Call(ctx, "/v1/acl/logout", secret, struct{}{}, new(any))
+	if response, ok := errors.AsType[api.StatusError](err); ok && reason.Is(err, reason.NotSaved) {
+		unsaved(env, response.Body)
+		return nil
 	}
-	return nil
+	if reason.TokenUnknown(err) {
+		return nil
+	}
+	return err
+}
+
+// reportUnsaved gets the servers' error for a logout that is in force, but not in their bucket.
+type reportUnsaved func(env *command.Env, text string)
+
+// warnUnsaved is for a logout that only cleans up. No login depends on S3, and lictor connect has the exit code of its command.
+func warnUnsaved(env *command.Env, text string) {
+	command.Fprintf(env.Err, "Warning: a token is deleted, but the loss of all servers may bring it back until it expires: %s\n", text)
 }
 
 // isCaller reports whether l is of the IAM role or user that config has credentials for.

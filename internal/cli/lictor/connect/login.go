@@ -147,10 +147,10 @@ func (o *loginOptions) login(ctx context.Context, env *command.Env, args []strin
 		l.Address = cmp.Or(l.Address, previous.Address)
 	}
 	if err := store.Save(l); err != nil {
-		return errors.Join(fmt.Errorf("cannot store the token: %w", err), logOut(ctx, t.Server, l.SecretID))
+		return errors.Join(fmt.Errorf("cannot store the token: %w", err), logOut(ctx, env, t.Server, l.SecretID, warnUnsaved))
 	}
 	if previous != nil {
-		if _, err := endLogin(ctx, t.Server, previous); err != nil {
+		if _, err := endLogin(ctx, env, t.Server, previous, warnUnsaved); err != nil {
 			command.Fprintf(env.Err, "Warning: your previous token stays valid until it expires: %v\n", err)
 		}
 	}
@@ -169,11 +169,11 @@ func loggedIn(l *logins.Login) string {
 }
 
 // endLogin deletes the token of l if the servers have it.
-func endLogin(ctx context.Context, server *logins.Server, l *logins.Login) (known bool, err error) {
+func endLogin(ctx context.Context, env *command.Env, server *logins.Server, l *logins.Login, unsaved reportUnsaved) (known bool, err error) {
 	if known, err = server.Knows(ctx, l); err != nil || !known {
 		return false, err
 	}
-	return true, logOut(ctx, server, l.SecretID)
+	return true, logOut(ctx, env, server, l.SecretID, unsaved)
 }
 
 func (o *loginOptions) logout(ctx context.Context, env *command.Env, args []string) error {
@@ -199,12 +199,12 @@ func (o *loginOptions) logout(ctx context.Context, env *command.Env, args []stri
 		l = store.At(t.address)
 	}
 	if l != nil {
-		if result, err = t.forget(ctx, store, l); err != nil {
+		if result, err = t.forget(ctx, env, store, l); err != nil {
 			return err
 		}
 	}
 	if secret := env.Getenv(api.HTTPTokenEnvName); t.connected && isFromConnect(env, secret) {
-		if err := logOut(ctx, t.Server, secret); err != nil {
+		if err := logOut(ctx, env, t.Server, secret, apiconn.FailUnsaved); err != nil {
 			return fmt.Errorf("cannot delete the token of lictor connect: %w", err)
 		}
 		result = loggedOut
@@ -216,11 +216,11 @@ func (o *loginOptions) logout(ctx context.Context, env *command.Env, args []stri
 const loggedOut = "Logged out."
 
 // forget deletes a login at the servers and in the store, and returns a message about it.
-func (t *target) forget(ctx context.Context, store logins.Store, l *logins.Login) (string, error) {
+func (t *target) forget(ctx context.Context, env *command.Env, store logins.Store, l *logins.Login) (string, error) {
 	if time.Now().After(l.ExpirationTime) {
 		return loggedOut, store.Remove(l)
 	}
-	known, err := endLogin(ctx, t.Server, l)
+	known, err := endLogin(ctx, env, t.Server, l, apiconn.FailUnsaved)
 	if err != nil {
 		return "", fmt.Errorf("the token is still valid, so %s was kept: %w", store.File(l.ServerID), err)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui"
 	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/cli/consul/acl"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor"
 	"github.com/lictor/lictor/internal/cli/lictor/revoke"
@@ -45,6 +46,8 @@ type site struct {
 	url, port string
 	client    *api.Client // with the management token
 	replaced  atomic.Bool // another cluster has the address
+
+	bucketFails atomic.Bool // only logins are acknowledged
 }
 
 type roundTrip func(*http.Request) (*http.Response, error)
@@ -86,7 +89,12 @@ func newSite(t *testing.T) *site {
 		return config.HttpClient.Transport.RoundTrip(r)
 	})
 	mux := http.NewServeMux()
-	mux.Handle("/v1/", &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: toServer})
+	mux.Handle("/v1/", &clitest.FailingBucket{
+		API: &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: toServer},
+		Saved: func(r *http.Request) bool {
+			return !s.bucketFails.Load() || strings.HasPrefix(r.URL.Path, "/v1/acl/login")
+		},
+	})
 	mux.Handle("/ui/", ui.New(ui.Config{Path: "/ui/", API: toServer, ACLs: true}))
 	front := httptest.NewServer(mux)
 	t.Cleanup(front.Close)
