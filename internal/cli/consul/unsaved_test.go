@@ -84,7 +84,7 @@ func TestLock_Unsaved(t *testing.T) {
 }
 
 func TestKVPut_UnsavedLock(t *testing.T) {
-	api := clitest.NewAPI(t, nil).Handler(clitest.Answers{"PUT /v1/kv/a?acquire=s": "true"})
+	api := new(clitest.API).Handler(clitest.Answers{"PUT /v1/kv/a?acquire=s": "true"})
 	got := (&clitest.FailingBucket{API: api}).Serve(t, "").Run(t, "kv", "put", "-acquire", "-session", "s", "a", "1")
 	if got.Code != 1 || got.Out != "" || !strings.Contains(got.Err, clitest.UnsavedText) {
 		t.Errorf("SAFETY: got %+v, want only the servers' error", got)
