@@ -169,7 +169,8 @@ func loggedIn(l *logins.Login) string {
 }
 
 // endLogin deletes the token of l if the servers have it.
-func endLogin(ctx context.Context, env *command.Env, server *logins.Server, l *logins.Login, unsaved reportUnsaved) (known bool, err error) {
+func endLogin(ctx context.Context, env *command.Env, server *logins.Server, l *logins.Login, unsaved reportUnsaved,
+) (known bool, err error) {
 	if known, err = server.Knows(ctx, l); err != nil || !known {
 		return false, err
 	}
