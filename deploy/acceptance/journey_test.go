@@ -23,8 +23,8 @@ const (
 	journeyWeb   = checkPrefix + "journey-web"
 	journeyStock = checkPrefix + "journey-stock"
 
-	applyMesh  = "lictor apply -yes -owner import mesh"
-	applyNames = "lictor apply -yes -owner names names"
+	applyMesh  = "lictor apply -yes mesh"
+	applyNames = "lictor apply -yes names"
 )
 
 // journey follows the manual, as a team does that deploys with a pipeline. All the while a customer calls web through a load balancer, and
@@ -223,7 +223,7 @@ func (j *journey) addSidecars() {
 
 // switchCalls is steps 3 and 4.
 func (j *journey) switchCalls() {
-	j.awaitDoctor("→ lictor apply -owner names names")
+	j.awaitDoctor("→ lictor apply names")
 	j.runConnected(applyNames)
 
 	ports := fmt.Sprintf("name_ports = [%d]", appPort)

@@ -22,7 +22,7 @@ var moveAdvice = slices.Concat(settingsAdvice, []advice{
 	on(`^deploy (\w+) with services/\w+\.\*(, unless that deployment is still in progress)?$`, (*world).addSidecar),
 	on(`^run a task of (\w+)`, (*world).runTask),
 	on(`^if the service is retired, remove Meta from (mesh/service-defaults/(\w+).hcl), and run lictor apply`, (*world).retire),
-	on(`^lictor apply -owner names names$`, (*world).switchNames),
+	on(`^lictor apply names$`, (*world).switchNames),
 	on(`^first add (\w+) to mesh/service-intentions/(\w+).hcl, with Action = "allow", and run lictor apply`, func(w *world, m []string) {
 		w.addSource(m[1], m[2])
 		w.mustApply("mesh")
@@ -44,7 +44,7 @@ var moveAdvice = slices.Concat(settingsAdvice, []advice{
 		}
 	}),
 	on(`^set Mode = "enforce" in (\S+)$`, func(w *world, m []string) { w.edit(m[1], `"audit"`, `"enforce"`) }),
-	on(`^lictor apply -owner import mesh$`, func(w *world, _ []string) { w.mustApply("mesh") }),
+	on(`^lictor apply -owner import-\w+ mesh$`, func(w *world, _ []string) { w.mustApply("mesh") }),
 	on(`^aws ec2 authorize.*`, func(w *world, m []string) { w.must(w.change(m[0])) }),
 	on(`^aws ec2 revoke.*`, (*world).revoke),
 	on(`--service (\w+) --service-connect-configuration enabled=false$`, func(w *world, m []string) {

@@ -91,8 +91,7 @@ func (w *world) run(line string) {
 
 // apply applies mesh or names, and reports whether the plan has let it.
 func (w *world) apply(dir string) (output string, applied bool) {
-	owner := map[string]string{"mesh": "import", "names": "names"}[dir]
-	output, exit := w.try("lictor apply -yes -wait 0 -owner " + owner + " " + dir)
+	output, exit := w.try("lictor apply -yes -wait 0 " + dir)
 	if exit != 0 && !strings.Contains(output, "-force") {
 		w.failf("lictor apply exits with %d", exit)
 	}

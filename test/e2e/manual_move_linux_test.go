@@ -64,7 +64,7 @@ module "mesh_stock" {
 	deployedProgress = `stock  2 deployed     the name table has 0 of its 1 name
 web    5 observed     it is in audit mode: wait until the rarest job has run
 …
-  → lictor apply -owner names names
+  → lictor apply names
 …
 `
 	switchPlan = `+ proxy-defaults global (names/proxy-defaults.hcl)
@@ -123,7 +123,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.run("lictor setup -yes -token " + m.files.management + " roles.hcl")
 	m.run("consul intention create -allow pay web; consul intention create -deny job web")
 	m.nextPrints("mkdir before", "Files in before: …\n")
-	prepare := m.nextPrints("lictor apply -owner import", preparePlan)
+	prepare := m.nextPrints("lictor apply mesh", preparePlan)
 	m.next("lictor doctor")
 	m.nextPrints("lictor apply -prune", "…\nChanges applied: 4.\n")
 	m.run("lictor export after; diff -r before after; consul intention check pay web; ! consul intention check job web")
@@ -139,7 +139,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 		return strings.Contains(m.run("lictor doctor -move -all"), "it calls stock:8080 on the old path")
 	})
 
-	names := m.nextPrints("lictor apply -owner names", switchPlan)
+	names := m.nextPrints("lictor apply names", switchPlan)
 	m.awaitPath("old")
 	m.next("lictor doctor")
 	m.namePorts = m.port
@@ -157,16 +157,16 @@ func TestManual_ServiceConnect(t *testing.T) {
 
 	m.nextPrints("consul intention suggest", suggestPlan)
 	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
-	m.nextPrints("lictor apply -owner import", enforcePlan)
+	m.nextPrints("lictor apply mesh", enforcePlan)
 	m.awaitPath("mesh")
 	const denial = `{ Name = "job", Action = "deny" },`
 	m.edit("mesh/service-intentions/stock.hcl", "Sources = [", "Sources = ["+denial)
-	m.run("lictor apply -owner import mesh")
+	m.run("lictor apply mesh")
 	m.nextPrints("consul intention audit", "…\nThese exact denials stay in effect:\n  job => stock (deny)\n…\n"+
 		"stock is in audit mode: calls without an exact denial are allowed and counted.\n")
 	m.edit("mesh/service-intentions/stock.hcl", denial, "")
 	m.edit("mesh/service-intentions/stock.hcl", `"enforce"`, `"audit"`)
-	m.nextPrints("lictor apply -owner import", "…\n! this change opens job => stock: …\nChanges applied: 1.\n")
+	m.nextPrints("lictor apply mesh", "…\n! this change opens job => stock: …\nChanges applied: 1.\n")
 	m.expect("consul intention check job stock", "Allowed\n…")
 	m.edit("names/proxy-defaults.hcl", "{ Name", "# { Name")
 	m.run(names)
@@ -175,11 +175,11 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.edit("names/proxy-defaults.hcl", "# { Name", "{ Name")
 	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
 	m.edit("mesh/service-intentions/web.hcl", `"audit"`, `"enforce"`)
-	m.run(names + "lictor apply -owner import mesh")
+	m.run(names + "lictor apply mesh")
 	m.awaitPath("mesh")
 	m.next("lictor doctor")
 	m.nextPrints("mv names", "…\nChanges applied: 1.\n")
-	m.expect("lictor apply -plan -prune -owner import mesh", "…Nothing to change.\n")
+	m.expect("lictor apply -plan -prune mesh", "…Nothing to change.\n")
 	m.awaitPath("mesh")
 	for _, b := range m.blocks {
 		t.Errorf("the test does not run %q", b.text)

@@ -257,7 +257,7 @@ func (r *modeRun) apply() {
 	adopt := slices.ContainsFunc(slices.Collect(maps.Keys(r.model.files)), func(destination string) bool {
 		return r.model.entries[destination] != nil && !r.model.entries[destination].owned
 	})
-	args := []string{"apply", "-yes", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt)}
+	args := []string{"apply", "-yes", "-owner=files", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt)}
 	if opened := r.model.openedByApply(prune); len(opened) > 0 {
 		r.checkRefusal(opened, append(args, r.dir))
 		args = append(args, "-force")

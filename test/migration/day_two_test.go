@@ -41,7 +41,7 @@ func TestDayTwo(t *testing.T) {
 	d := &dayTwo{
 		System: harness.New(t, harness.Config{SecurityGroups: true, AllowRollback: true}),
 		page: openPage(t, "ecs/day-two.md",
-			"lictor connect ", "", "lictor apply -prune", "lictor apply -yes -owner import -prune", "terraform apply\n", ""),
+			"lictor connect ", "", "lictor apply -prune", "lictor apply -yes -prune", "terraform apply\n", ""),
 		names: map[string]string{"stock": "stock"}, sources: map[string][]string{"stock": {"web"}},
 		speaks: map[string]string{"web": "http", "stock": "http"},
 	}
@@ -73,10 +73,11 @@ func TestDayTwo(t *testing.T) {
 func (d *dayTwo) endMove(t *testing.T) {
 	d.writeFiles(t)
 	runAs(t, d.System, "operator", `mkdir names && mv mesh/proxy-defaults.hcl names/
-		lictor apply -yes -adopt -owner import mesh
-		lictor apply -yes -adopt -owner names names`)
+		echo import-shop-names > names/lictor-owner
+		lictor apply -yes -adopt mesh
+		lictor apply -yes -adopt names`)
 	guide := openPage(t, "start/from-service-connect.md", "lictor apply -adopt", "lictor apply -yes -adopt")
-	runAs(t, d.System, "operator", guide.commands(t, "rmdir names"))
+	runAs(t, d.System, "operator", guide.commands(t, "rm -r names"))
 	d.apply(t)
 }
 
@@ -102,7 +103,7 @@ func (d *dayTwo) addMail(t *testing.T) {
 	d.names["mail"] = "mail"
 	d.writeFiles(t)
 	const missing = `Kind = "service-defaults"  Name = "mail"  Protocol = "http"`
-	if plan := d.Laptop("operator").Run("lictor apply -plan -owner import -new mail mesh"); !strings.Contains(plan.Stderr, missing) {
+	if plan := d.Laptop("operator").Run("lictor apply -plan -new mail mesh"); !strings.Contains(plan.Stderr, missing) {
 		t.Errorf("the plan without a protocol: %v\nwant a warning with %s", plan, missing)
 	}
 
@@ -240,6 +241,7 @@ func (d *dayTwo) writeFiles(t *testing.T) {
 	dir := filepath.Join(d.Laptop("operator").Dir, "mesh")
 	harness.Must(t, os.RemoveAll(dir))
 	harness.Must(t, os.Mkdir(dir, 0o700))
+	harness.Must(t, os.WriteFile(filepath.Join(dir, "lictor-owner"), []byte("import-shop\n"), 0o600))
 	write := func(name string, entry object) {
 		text, err := json.Marshal(entry)
 		harness.Must(t, err)

@@ -179,14 +179,14 @@ func TestOperator_Commands(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.run(viewer, 2, "apply", "-plan", dir)
-		c.run(viewer, 1, "apply", "-yes", dir)
-		c.run(role, 0, "apply", "-yes", "-drain=0", dir)
+		c.run(viewer, 2, "apply", "-plan", "-owner=team", dir)
+		c.run(viewer, 1, "apply", "-yes", "-owner=team", dir)
+		c.run(role, 0, "apply", "-yes", "-drain=0", "-owner=team", dir)
 		if err := os.Remove(filepath.Join(dir, "service-router.hcl")); err != nil {
 			t.Fatal(err)
 		}
-		c.run(role, 0, "apply", "-yes", "-drain=0", "-prune", dir)
-		c.run(viewer, 0, "apply", "-plan", "-prune", dir)
+		c.run(role, 0, "apply", "-yes", "-drain=0", "-owner=team", "-prune", dir)
+		c.run(viewer, 0, "apply", "-plan", "-owner=team", "-prune", dir)
 		c.run(role, 0, "revoke", "-yes", "-force", "-now", "-namespace=team", "-service=web")
 	}
 	c.run(teamOperator, 1, "revoke", "-yes", "-force", "-service=web")

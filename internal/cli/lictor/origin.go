@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // Origin describes the ECS service from which a service was imported. lictor import ecs records it in the Meta of the
@@ -14,6 +15,8 @@ type Origin struct {
 	Names            int    // the number of its entries in the complete name table
 	LoadBalanced     bool
 	IngressPorts     []int // the values of ingressPortOverride, at which Service Connect's calls arrive
+
+	Owner string // of the stored entry; lictor apply records it, not Meta
 }
 
 // OriginNamesKey is the key of Names in Meta.
@@ -48,6 +51,7 @@ func ParseOrigin(meta map[string]string) (o Origin, ok bool) {
 	if o.Names, err = strconv.Atoi(meta[OriginNamesKey]); err != nil {
 		o.Names = 1 // without a number, the switch must not count as done
 	}
+	o.Owner = meta[configentry.OwnerKey]
 	o.LoadBalanced = meta[originLoadBalanced] == "true"
 	for text := range strings.SplitSeq(meta[originIngressPorts], ",") {
 		if port, err := strconv.Atoi(text); err == nil {

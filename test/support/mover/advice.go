@@ -33,7 +33,7 @@ var order = []Remedy{AddSidecar, Switch, Reconnect, AllowObserved, Enforce, Clos
 // patterns match the doctor's lines. Their group is the service to change; without one it is the service that has the line.
 var patterns = map[Remedy]*regexp.Regexp{
 	AddSidecar:           regexp.MustCompile(`^deploy (\S+) with services/`),
-	Switch:               regexp.MustCompile(`^lictor apply -owner names names$`),
+	Switch:               regexp.MustCompile(`^lictor apply names$`),
 	Reconnect:            regexp.MustCompile(`(?:^deploy|--service) (\S+) (?:with name_ports = |with upstreams = |--force-new-deployment$)`),
 	AllowObserved:        regexp.MustCompile(`^consul intention suggest -o mesh/service-intentions `),
 	Enforce:              regexp.MustCompile(`^set Mode = "enforce"|or enforce if it has no callers$`),

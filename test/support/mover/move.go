@@ -18,8 +18,8 @@ import (
 
 const (
 	namesFile  = "names/proxy-defaults.hcl"
-	applyMesh  = "lictor apply -yes -owner import mesh"
-	applyNames = "lictor apply -yes -owner names names"
+	applyMesh  = "lictor apply -yes mesh"
+	applyNames = "lictor apply -yes names"
 )
 
 // Move is the directory of one import, and what the operator has done with it.

@@ -26,6 +26,7 @@ type applyOptions struct {
 	planOnly, yes bool
 	color, force  bool
 	added         newServices
+	flags         *flag.FlagSet
 }
 
 const applyDetails = `From outside the VPC, run lictor connect first. The files have the same format as for consul config write.
@@ -37,6 +38,9 @@ It usually writes all changes in one transaction. If you change routes together 
 they need, it takes three steps: it allows the new calls, changes the routes, and then denies the old calls.
 Before each step, it waits until the proxies have confirmed the previous step.
 
+-prune needs a whole directory, and an owner other than default. Name the owner with -owner, or in the
+file DIR/lictor-owner, which lictor import ecs writes.
+
 Without -force, the command refuses these changes:
 
   - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
@@ -44,13 +48,13 @@ Without -force, the command refuses these changes:
   - A redirect or a split would send observed calls to a service that has no proxy or denies them.
   - A service that you have set to enforce its intentions would inherit audit mode, in which only exact denials hold.
   - -yes -prune would delete all entries, or all intentions.
+  - -prune would delete an entry whose file is beside DIR, so that DIR seems to be a subdirectory.
 
 -partition and -namespace apply to files that do not set their own. They also limit what -prune deletes.`
 
 // Apply returns lictor apply.
 func Apply() *command.Command {
 	var opts applyOptions
-	var flags *flag.FlagSet
 	return &command.Command{
 		Name: "apply", Args: "DIR", Short: "Apply the mesh's configuration from a directory of files",
 		Long: `Each .hcl or .json file in and below DIR holds one config entry, such as the intentions of a service, which
@@ -59,20 +63,20 @@ before it writes.`,
 		Usual:   []string{"plan", "yes", "prune", "owner", "new"},
 		Details: applyDetails,
 		Flags: func(fs *flag.FlagSet) {
-			flags = fs
+			opts.flags = fs
 			opts.conn.Client(fs)
 			opts.conn.Tenancy(fs)
 			fs.BoolVar(&opts.planOnly, "plan", false, "Only show what would change. Exit with 2 if there are changes")
 			fs.BoolVar(&opts.yes, "yes", false, "Do not ask for confirmation")
 			fs.BoolVar(&opts.force, "force", false, "Apply changes that the command refuses as dangerous. The details below list them")
 			fs.BoolVar(&opts.prune, "prune", false,
-				"Delete the entries that were applied with the same -owner, but no longer have a file in DIR")
-			fs.StringVar(&opts.owner, "owner", "default",
-				"Mark the written entries with this `name`, for -prune. Give each directory its own name")
+				"Delete the entries of the directory's owner that no longer have a file in DIR")
+			fs.StringVar(&opts.owner, "owner", sharedOwner,
+				"Mark the written entries with this `name`, unless DIR has a file lictor-owner. For -prune, each directory needs its own")
 			fs.Var((*command.ListFlag)(&opts.added), "new",
 				"This `service` is new, and nothing calls its host names yet, so add them before it runs. Can be repeated")
 			fs.BoolVar(&opts.adopt, "adopt", false,
-				"Mark every entry in DIR with -owner, even if the entry is unchanged or has another owner")
+				"Mark every entry in DIR with the owner, even if the entry is unchanged or has another owner")
 			fs.DurationVar(&opts.wait, "wait", 30*time.Second,
 				"Stop if the proxies do not confirm a step within this time. With 0, write all changes at once")
 			fs.DurationVar(&opts.drain, "drain", time.Second,
@@ -89,7 +93,7 @@ before it writes.`,
 			if opts.wait < 0 || opts.drain < 0 {
 				return errors.New("-wait and -drain cannot be negative")
 			}
-			if !command.IsSet(flags, "color") {
+			if !command.IsSet(opts.flags, "color") {
 				opts.color = isTerminal(env) && env.Getenv("NO_COLOR") == "" && env.Getenv("TERM") != "dumb"
 			}
 			return apply(ctx, env, args[0], opts)
@@ -98,6 +102,10 @@ before it writes.`,
 }
 
 func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions) error {
+	if info, err := os.Stat(dir); opts.prune && err == nil && !info.IsDir() {
+		return fmt.Errorf("-prune needs a directory, since it deletes the entries of all other files: pass the directory of %s, "+
+			"or leave out -prune", dir)
+	}
 	paths, err := listFiles(env, dir, 0)
 	if err != nil {
 		return err
@@ -105,9 +113,15 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if len(paths) == 0 && !opts.prune {
 		return fmt.Errorf("%s has no .hcl or .json files", dir)
 	}
+	if err := opts.resolveOwner(dir, paths); err != nil {
+		return err
+	}
 	s, err := connect(ctx, env, opts.conn)
 	if err != nil {
 		return err
+	}
+	if opts.prune && opts.owner == sharedOwner {
+		return s.refuseSharedOwner(ctx, dir, paths, opts)
 	}
 	p, err := s.plan(ctx, paths, opts.planOptions)
 	if err != nil {
@@ -157,6 +171,13 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if p.missingFiles != "" {
 		out.line("", '!', p.missingFiles)
 	}
+	partial := ""
+	if !opts.ownerInFile {
+		partial = s.partOfDirectory(dir, p)
+	}
+	if partial != "" {
+		out.line("", '!', partial)
+	}
 	breaks := false
 	for i, warning := range explain(changes, result.Warnings) {
 		switch message := result.Warnings[i]; {
@@ -180,6 +201,8 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	switch {
 	case opts.planOnly:
 		return lictor.ErrDrift
+	case partial != "" && !opts.force:
+		return unchanged(fmt.Errorf("%s: apply the whole directory, give each part an owner of its own, or pass -force", partial))
 	case breaks && !opts.force:
 		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
 	case len(p.opening) > 0 && !opts.force:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -35,6 +36,7 @@ type cluster struct {
 	t               testing.TB
 	url, dir, token string
 	stdin           io.Reader
+	connect         string // the value of lictor.ConnectVariable
 }
 
 func newCluster(t testing.TB, change ...func(*routestest.Served)) *cluster {
@@ -42,6 +44,13 @@ func newCluster(t testing.TB, change ...func(*routestest.Served)) *cluster {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.Handler.ServeHTTP(w, r) }))
 	t.Cleanup(server.Close)
 	c.url = server.URL
+	return c
+}
+
+// newOwnedCluster returns a cluster whose directory has an owner, as -prune needs.
+func newOwnedCluster(t testing.TB, change ...func(*routestest.Served)) *cluster {
+	c := newCluster(t, change...)
+	c.write("lictor-owner", "shop")
 	return c
 }
 
@@ -66,7 +75,7 @@ func (c *cluster) write(files ...string) {
 func (c *cluster) run(line string, code int, want ...string) string {
 	c.t.Helper()
 	var out bytes.Buffer
-	variables := map[string]string{"CONSUL_HTTP_ADDR": c.url, "CONSUL_HTTP_TOKEN": c.token}
+	variables := map[string]string{"CONSUL_HTTP_ADDR": c.url, "CONSUL_HTTP_TOKEN": c.token, lictor.ConnectVariable: c.connect}
 	env := &command.Env{In: c.stdin, Out: &out, Err: &out, Getenv: func(name string) string { return variables[name] }}
 	root := &command.Command{Name: "lictor", Sub: []*command.Command{Apply(), Export()}}
 	got := command.Run(context.Background(), env, root, append(strings.Fields(line), c.dir))
@@ -124,7 +133,7 @@ func TestApply_PlanAskAndDrift(t *testing.T) {
 
 // No order of single writes renames a subset: each of the two entries needs the other.
 func TestApply_OneIndex(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.write("s.hcl", splitter("v1"), "r.json", resolver("v1"), "d.hcl", defaults("api", "http"))
 	c.run("apply -yes", 0)
 	c.write("s.hcl", splitter("v2"), "r.json", resolver("v2"))
@@ -148,7 +157,7 @@ func TestApply_ChangedSincePlan(t *testing.T) {
 		"pruned":    {"PUT", "/v1/config", `{"Kind":"service-defaults","Name":"pruned"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t)
+			c := newOwnedCluster(t)
 			c.write("c.hcl", defaults("changed", "tcp"), "u.hcl", defaults("unchanged", "tcp"), "p.hcl", defaults("pruned", "tcp"))
 			c.run("apply -yes", 0)
 			c.write("c.hcl", defaults("changed", "http"), "n.hcl", defaults("new", "http"), "p.hcl", "", "a.hcl", defaults("another", "tcp"))
@@ -172,6 +181,7 @@ func TestApply_Owners(t *testing.T) {
 	c.write("theirs.hcl", defaults("theirs", "http"), "ours.hcl", defaults("ours", "tcp"), "manual.hcl", defaults("manual", "tcp"))
 	c.run("apply -yes", 1, `theirs.hcl:2: service-defaults theirs was applied with -owner "other"`)
 	c.write("theirs.hcl", "")
+	c.write("lictor-owner", "shop")
 	c.run("apply -yes", 0, "1 to create, 0 to change")
 	c.write("ours.hcl", "")
 	c.run("apply -plan", 0, "-prune deletes them")
@@ -182,7 +192,7 @@ func TestApply_Owners(t *testing.T) {
 		t.Fatal("SAFETY: -prune deleted an entry that this owner has not written")
 	}
 	c.write("manual.hcl", defaults("manual", "tcp"))
-	c.run("apply -yes -adopt", 0, `owner changes from "" to "default"`)
+	c.run("apply -yes -adopt", 0, `owner changes from "" to "shop"`)
 	c.write("manual.hcl", "")
 	c.run("apply -yes -prune -force", 0, "- service-defaults manual")
 }

@@ -19,7 +19,7 @@ import (
 // newCalledCluster returns a cluster in which web has the upstream api, and its calls to a destination were observed.
 func newCalledCluster(t *testing.T, destination string) *cluster {
 	service := func(name string) configentry.Service { return configentry.Service{Name: name, Scope: tenancy.Default} }
-	c := newCluster(t, func(s *routestest.Served) {
+	c := newOwnedCluster(t, func(s *routestest.Served) {
 		s.Mesh.Observed = func(context.Context) (*observed.List, error) {
 			return &observed.List{Calls: []observed.Call{{Source: service("web"), Destination: service(destination), Count: 7}}}, nil
 		}

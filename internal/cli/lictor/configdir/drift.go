@@ -114,7 +114,7 @@ func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 }
 
 // noteOwners reports the entries that equal their files, but that -prune would leave.
-func (p *plan) noteOwners() {
+func (p *plan) noteOwners(ownerInFile bool) {
 	names := map[string][]string{} // by their owner
 	for _, s := range p.steps {
 		if s.verb == configentry.VerbCheck && s.stored.owner != p.owner && !s.wanted.shared {
@@ -123,7 +123,12 @@ func (p *plan) noteOwners() {
 	}
 	for _, owner := range slices.Sorted(maps.Keys(names)) {
 		remedy := "-adopt records it"
-		if owner != "" {
+		switch {
+		case owner == "" && p.owner == sharedOwner:
+			continue // adopting them would not let -prune delete them
+		case owner != "" && ownerInFile:
+			remedy = fmt.Sprintf("-adopt takes them over from %q", owner)
+		case owner != "":
 			remedy = fmt.Sprintf("pass -owner %q, which they have, or take them over with -adopt", owner)
 		}
 		p.notes = append(p.notes, fmt.Sprintf("these entries do not have the owner %q, so -prune will not delete them; %s: %s",

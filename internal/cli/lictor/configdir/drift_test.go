@@ -7,19 +7,19 @@ import (
 )
 
 func TestApply_LostOwner(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.write("db.hcl", allow("db", "web"))
 	c.run("apply -yes", 0)
 	const written = `{"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"allow"}]%s}`
 	disown := func() { c.Must("PUT", "/v1/config", fmt.Sprintf(written, `,"Meta":{"lictor-owner":""}`), nil) }
 	disown()
-	c.run("apply -plan", 2, `owner changes from "" to "default"`)
+	c.run("apply -plan", 2, `owner changes from "" to "shop"`)
 	c.run("apply -yes", 0)
 	c.run("apply -plan", 0)
 
 	disown()
 	c.run("export", 0, "1 written")
-	c.run("apply -plan", 0, `do not have the owner "default"`)
+	c.run("apply -plan", 0, `do not have the owner "shop"`)
 
 	c.write("db.hcl", allow("db", "web"))
 	c.Must("DELETE", "/v1/config/service-intentions/db", "", nil)
@@ -54,7 +54,7 @@ func TestApply_AuditWithoutFile(t *testing.T) {
 }
 
 func TestApply_ModeSwitches(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	const enforce, all = `Mode = "enforce"`, `{"Kind":"service-intentions","Name":"*","Mode":"audit"}`
 	c.write("db.hcl", allow("db", "web")+enforce, "api.hcl", allow("api", "web"))
 	c.run("apply -yes", 0)
@@ -75,7 +75,7 @@ func TestApply_ModeSwitches(t *testing.T) {
 func TestApply_PruneUnreadable(t *testing.T) {
 	const note = "-prune may miss entries"
 	for _, text := range []string{allow("cart", "job"), defaults("cart", "http")} {
-		c := newCluster(t)
+		c := newOwnedCluster(t)
 		c.Must("PUT", "/v1/namespace/shop", "{}", nil)
 		c.write("cart.hcl", text)
 		c.run("apply -yes -namespace shop", 0)

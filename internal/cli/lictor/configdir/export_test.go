@@ -41,7 +41,7 @@ var sampleEntries = []string{
 }
 
 func newScopedCluster(t *testing.T) *cluster {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.Must("PUT", "/v1/partition", `{"Name":"east"}`, nil)
 	c.Must("PUT", "/v1/namespace/team", "{}", nil)
 	return c
@@ -76,7 +76,7 @@ func TestExport_RoundTrip(t *testing.T) {
 			}
 			other.run("export -secrets", 0, "0 written, 22 unchanged")
 			other.dir = t.TempDir()
-			other.run("apply -yes -prune -force", 0, "22 to delete")
+			other.run("apply -yes -prune -force -owner shop", 0, "22 to delete")
 		})
 	}
 }

@@ -40,7 +40,7 @@ func listFiles(env *command.Env, path string, depth int) ([]string, error) {
 		return nil, err
 	case depth > maxDepth:
 		return nil, fmt.Errorf("%s: more than %d levels of directories", path, maxDepth)
-	case info.Mode().IsRegular() && (depth == 0 || extension == ".hcl" || extension == ".json"):
+	case info.Mode().IsRegular() && (depth == 0 || isEntryFile(path)):
 		return []string{path}, nil
 	case !info.IsDir():
 		if extension != ".md" && extension != "" {
@@ -51,7 +51,7 @@ func listFiles(env *command.Env, path string, depth int) ([]string, error) {
 	children, err := os.ReadDir(path)
 	var all []string
 	for _, child := range children {
-		if strings.HasPrefix(child.Name(), ".") || child.Name() == "__MACOSX" {
+		if isSkipped(child.Name()) {
 			continue
 		}
 		found, err := listFiles(env, filepath.Join(path, child.Name()), depth+1)
@@ -65,6 +65,14 @@ func listFiles(env *command.Env, path string, depth int) ([]string, error) {
 	}
 	return all, err
 }
+
+func isEntryFile(path string) bool {
+	extension := strings.ToLower(filepath.Ext(path))
+	return extension == ".hcl" || extension == ".json"
+}
+
+// isSkipped reports whether a file or directory with this name is hidden, or is left by an archiver.
+func isSkipped(name string) bool { return strings.HasPrefix(name, ".") || name == "__MACOSX" }
 
 // readEntries returns the entries of files, or the errors of all invalid ones.
 func readEntries(paths []string, flags, token tenancy.Scope) ([]*entry, error) {

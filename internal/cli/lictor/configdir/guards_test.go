@@ -11,7 +11,7 @@ func TestApply_PruneWithoutFiles(t *testing.T) {
 		"empty": nil, "only ignored files": {"db.yaml", "Kind: mesh"}, "only other kinds": {"web.hcl", defaults("web", "http")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t)
+			c := newOwnedCluster(t)
 			c.write("db.hcl", allow("db", "web"), "api.hcl", allow("api", "web"))
 			c.run("apply -yes", 0)
 			c.write(append(left, "db.hcl", "", "api.hcl", "")...)
@@ -25,7 +25,7 @@ func TestApply_PruneWithoutFiles(t *testing.T) {
 
 // The way back from an import is an empty directory.
 func TestApply_PruneWithoutFilesConfirmed(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.write("db.hcl", allow("db", "web"))
 	c.run("apply -yes", 0)
 	c.write("db.hcl", "")
@@ -34,7 +34,7 @@ func TestApply_PruneWithoutFilesConfirmed(t *testing.T) {
 }
 
 func TestApply_PruneEnforced(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.write("db.hcl", allow("db", "web")+`Mode = "enforce"`, "all.json", `{"Kind":"service-intentions","Name":"*","Mode":"audit"}`)
 	c.run("apply -yes", 0)
 	c.write("db.hcl", "")
@@ -59,7 +59,7 @@ func TestApply_GrantWithoutFile(t *testing.T) {
 		{"a denial", "db", `"Name":"*"`, "*", "deny", 0, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t)
+			c := newOwnedCluster(t)
 			c.write("f.hcl", allow(tc.file, "web"))
 			c.run("apply -yes", 0)
 			c.Must("PUT", "/v1/config", fmt.Sprintf(entry, tc.destination, tc.source, tc.action), nil)
@@ -85,7 +85,7 @@ func TestApply_ShowsOpenedCalls(t *testing.T) {
 		{"in the diff", "deny", deny("shop"), allow("api", "shop"), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t)
+			c := newOwnedCluster(t)
 			c.Must("PUT", "/v1/config", `{"Kind":"service-intentions","Name":"*",
 				"Sources":[{"Name":"*","Action":"deny"},{"Name":"shop","Action":"`+tc.byHand+`"}]}`, nil)
 			c.write("api.hcl", tc.before, "db.hcl", allow("db", "web"))

@@ -88,7 +88,7 @@ func TestApply_NameLosesFallback(t *testing.T) {
 }
 
 func TestApply_NameRemoved(t *testing.T) {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.names("api:80", "api:81")
 	c.write("api.hcl", allow("api", "web"))
 	c.run("apply -yes -wait 0", 0)

@@ -54,6 +54,7 @@ type plan struct {
 
 type planOptions struct {
 	owner        string
+	ownerInFile  bool // so -owner cannot name another
 	adopt, prune bool
 }
 
@@ -80,8 +81,12 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 		case p.equal(s.stored, wanted) && !s.stored.lostOwner(wanted) && (!opts.adopt || s.stored.owner == opts.owner):
 			s.verb = configentry.VerbCheck
 		case s.stored.owner != "" && s.stored.owner != opts.owner && !opts.adopt:
-			problems = append(problems, fmt.Errorf("%s: %s was applied with -owner %q: pass the same -owner, or take it over with -adopt",
-				wanted.file.position("Name"), wanted, s.stored.owner))
+			remedy := "pass the same -owner"
+			if opts.ownerInFile {
+				remedy = "leave it to that owner's directory"
+			}
+			problems = append(problems, fmt.Errorf("%s: %s was applied with -owner %q: %s, or take it over with -adopt",
+				wanted.file.position("Name"), wanted, s.stored.owner, remedy))
 		}
 		p.steps = append(p.steps, s)
 	}
@@ -95,12 +100,12 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 			p.steps = append(p.steps, step{verb: configentry.VerbDelete, stored: e})
 			delete(left, e.id())
 		}
-	} else if len(orphans) > 0 {
+	} else if len(orphans) > 0 && opts.owner != sharedOwner {
 		p.notes = append(p.notes, fmt.Sprintf("some entries of the owner %q have no file in this directory (%d, such as %s); "+
 			"-prune deletes them",
 			opts.owner, len(orphans), orphans[0]))
 	}
-	p.noteOwners()
+	p.noteOwners(opts.ownerInFile)
 	unfiled := slices.Collect(maps.Values(left))
 	p.compareModes(stored, files, unfiled, prunable)
 	p.noteGrants(files, unfiled, prunable)

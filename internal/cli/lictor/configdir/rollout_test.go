@@ -23,7 +23,7 @@ func allow(destination, source string) string {
 
 // startMove applies a route to blue, and writes the files that move it and its intention to green.
 func startMove(t *testing.T) *cluster {
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	c.write("api.json", redirect("blue"), "blue.hcl", allow("blue", "web"))
 	c.run("apply -yes", 0)
 	c.write("api.json", redirect("green"), "blue.hcl", "", "green.hcl", allow("green", "web"))
@@ -165,7 +165,7 @@ func TestApply_StepsWithProtocols(t *testing.T) {
 func TestApply_RenameSamenessGroup(t *testing.T) {
 	tier.In(t, "ci:long")
 	t.Parallel()
-	c := newCluster(t)
+	c := newOwnedCluster(t)
 	write := func(group string) {
 		for name, text := range map[string]string{
 			"group":    `"sameness-group","Name":"GROUP","IncludeLocal":true,"Members":[{"Peer":"west"}]`,

@@ -10,15 +10,19 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/awscreds"
+	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/procgroup"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
 type options struct {
@@ -28,6 +32,7 @@ type options struct {
 	serverID                  string
 	management, shell         bool
 	ownStreams                bool // the command has the streams of this process
+	flags                     *flag.FlagSet
 }
 
 // registerCluster registers the flags that select credentials and servers.
@@ -65,6 +70,7 @@ PATH.`,
 		Usual:   []string{"cluster", "profile", "region", "service"},
 		Details: connectDetails,
 		Flags: func(fs *flag.FlagSet) {
+			o.flags = fs
 			o.registerCluster(fs)
 			fs.BoolVar(&o.management, "management-token", false,
 				"For emergencies: do not log in, but read the token with all permissions from Secrets Manager")
@@ -139,7 +145,17 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return o.runCommand(commandCtx, env, args, append(variables, "LICTOR_UI_URL="+link))
+	variables = append(variables, "LICTOR_UI_URL="+link, lictor.ConnectVariable+"="+o.commandPrefix(args[0]))
+	return o.runCommand(commandCtx, env, args, variables)
+}
+
+// commandPrefix returns the value of lictor.ConnectVariable for a program. Another program than lictor can be a shell, in which the
+// tunnel stays open.
+func (o *options) commandPrefix(program string) string {
+	if strings.TrimSuffix(filepath.Base(program), ".exe") != "lictor" {
+		return ""
+	}
+	return shellquote.Command(append([]string{"lictor", "connect"}, lictor.FlagWords(o.flags)...)...)
 }
 
 func findInstance(ctx context.Context, config *api.Config, service string) (host string, port int, err error) {

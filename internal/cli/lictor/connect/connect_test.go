@@ -97,3 +97,22 @@ func TestConnect_ManagementToken(t *testing.T) {
 	run(3, " plane\n", "-management-token", "-name=stage-2")
 	run(1, "no task of stage runs", "-name=stage") // stage-2 is another cluster
 }
+
+func TestConnect_PassesItsCommandLine(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	listener, port := fakeECS(t, server.URL)
+	_ = listener.Close()
+	for program, want := range map[string]string{"lictor": "lictor connect -cluster new -management-token -port " + port, "shell": ""} {
+		path := filepath.Join(t.TempDir(), program)
+		if err := os.Symlink("/bin/sh", path); err != nil {
+			t.Fatal(err)
+		}
+		var out, stderr bytes.Buffer
+		env := &command.Env{Out: &out, Err: &stderr, Getenv: func(string) string { return "" }}
+		args := []string{"-management-token", "-cluster=new", "-port", port, path, "-c", "echo $LICTOR_CONNECT_COMMAND"}
+		if code := command.Run(t.Context(), env, Command(), args); code != 0 || out.String() != want+"\n" {
+			t.Errorf("%s gets %q and exits with %d, want %q: %s", program, &out, code, want, &stderr)
+		}
+	}
+}

@@ -122,7 +122,7 @@ func decodeFields(file *strict.Object, target any) error {
 func (a *addition) addNames(text []byte) ([]byte, error) {
 	if text == nil { // a table of only the new names would remove the others
 		return nil, errors.New("the file is missing: restore it, or copy the applied entry from lictor export. If it is in mesh/, take it " +
-			"out until these services have moved: mkdir -p names && mv mesh/proxy-defaults.hcl names/ && lictor apply -adopt -owner names names")
+			"out until these services have moved: " + a.applyCommands().AdoptNames)
 	}
 	entry, err := strict.HCL(text)
 	if err != nil {
@@ -264,7 +264,7 @@ func (a *addition) summarizeChanges(w io.Writer) {
 	} else if slices.Contains(a.changed, a.sharedFile()) {
 		fmt.Fprintln(w, "  deploy", a.sharedFile(), "again")
 	}
-	fmt.Fprintln(w, "  lictor apply -owner import mesh")
+	command.Fprintf(w, "  %s\n", a.applyCommands().Mesh)
 	fmt.Fprintln(w, "  lictor doctor -move")
 }
 

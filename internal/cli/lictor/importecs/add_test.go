@@ -105,7 +105,7 @@ func withoutOrder(t *testing.T, name, text string) string {
 		}
 		return fmt.Sprint(listed)
 	}
-	return text
+	return withFixedOwner(text)
 }
 
 func TestAdd_EqualsOneImport(t *testing.T) {

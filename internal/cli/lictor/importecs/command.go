@@ -28,6 +28,7 @@ type options struct {
 	only                          []string          // names of ECS services; empty for all
 	add                           bool
 	earlier                       *record                 // empty without add
+	owner                         string                  // of mesh/; see directoryOwner
 	settings                      taskdefinition.Settings // for all services
 	loadAWS                       containerimage.LoadAWS
 }
@@ -44,7 +45,8 @@ const details = `The command writes these files:
   services/          the code that adds the sidecar to each service, written for your -tool
   shared.*           the security group and the permissions that all services share
   roles.hcl          the task roles that must be allowed to log in (also roles.json for CDK, CloudFormation)
-  mesh/, names/      the mesh's configuration and the services' host names, for lictor apply
+  mesh/, names/      the mesh's configuration and the services' host names, for lictor apply. Each has
+                     a file lictor-owner, with an owner that no other directory has
   task-definitions/  with -tool pipeline, the task definitions with the sidecar
   check.sh           with -tool pipeline, a check that a service has not changed since the import
   import.json        a record of what was imported, for -add
@@ -134,6 +136,9 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 		return err
 	}
 	if opts.earlier, err = openDirectory(opts); err != nil {
+		return err
+	}
+	if opts.owner, err = directoryOwner(opts); err != nil {
 		return err
 	}
 	var in *input

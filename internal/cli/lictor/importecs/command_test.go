@@ -37,8 +37,16 @@ func imported(t *testing.T, args ...string) (clitest.Result, map[string]string) 
 	out := filepath.Join(t.TempDir(), "out")
 	result := clitest.Environment{}.Run(t, append([]string{"ecs", "-config", clitest.File(t, "mesh.hcl", settings), "-o", out}, args...)...)
 	result.Out = strings.ReplaceAll(result.Out, out, "out")
-	return result, readTree(out)
+	files := readTree(out)
+	for name, text := range files {
+		files[name] = withFixedOwner(text)
+	}
+	return result, files
 }
+
+var randomOwner = regexp.MustCompile(`\bimport-[a-z2-7]{8}\b`)
+
+func withFixedOwner(text string) string { return randomOwner.ReplaceAllString(text, "import-OWNER") }
 
 // readTree returns the files below dir by name.
 func readTree(dir string) map[string]string {

@@ -70,6 +70,10 @@ func (m *move) files() (map[string][]byte, error) {
 		}
 	}
 	files[nameTableFile] = m.nameTable()
+	if !m.add {
+		files[meshOwnerFile] = []byte(m.owner + "\n")
+		files[namesOwnerFile] = []byte(m.namesOwner() + "\n")
+	}
 	return files, nil
 }
 

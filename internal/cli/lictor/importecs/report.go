@@ -212,7 +212,7 @@ func (m *move) report() ([]byte, error) {
 		"Totals": m.totals(), "Rows": rows, "Explanations": unique(explanations), "Omissions": m.omissions(), "Differences": differences,
 		"Pipeline": m.tool == pipeline, "Extension": extensions[m.tool], "LogsIn": m.logsIn(), "AllGetNames": m.allGetNames(),
 		"Monitoring": m.monitoring, "Unchecked": strings.Join(m.monitoring.Unchecked, " and "), "Counterparts": m.monitoring.lines(),
-		"Offered": settingsFor(m.tool),
+		"Offered": settingsFor(m.tool), "Apply": m.applyCommands(),
 	})
 }
 

@@ -86,7 +86,7 @@ func Show(f *facts.Facts, c Config) error {
 		}
 	}
 	if len(all) == 0 {
-		return errors.New("no imported service found: run lictor import ecs and then " + applyMesh + ", or check -cluster and -role")
+		return errors.New("no imported service found: run lictor import ecs and then lictor apply mesh, or check -cluster and -role")
 	}
 	return c.show(all)
 }

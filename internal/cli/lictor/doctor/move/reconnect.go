@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -109,7 +110,7 @@ func (m *moveState) redeploy(s *movingService, settings *callerSettings, steps .
 		}
 		for _, to := range move.Route.Always {
 			if m.mayDeny(s, to) {
-				first = appendNew(first, allowFirst(s, to))
+				first = appendNew(first, m.allowFirst(s, to))
 			}
 		}
 	}
@@ -123,6 +124,7 @@ func (s *movingService) isDeploying() bool {
 		slices.ContainsFunc(proxies, func(t tasknames.Task) bool { return !slices.Equal(t.NamePorts, proxies[0].NamePorts) })
 }
 
-func allowFirst(caller *movingService, to configentry.Service) string {
-	return fmt.Sprintf(`first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`, caller.id, to.Name, applyMesh)
+func (m *moveState) allowFirst(caller *movingService, to configentry.Service) string {
+	apply := cmp.Or(m.service(to), caller).applyMesh() // a service that no import has is most likely in the directory of its caller
+	return fmt.Sprintf(`first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`, caller.id, to.Name, apply)
 }

@@ -62,11 +62,14 @@ func (c Config) showNext(all []moveProgress) {
 	for _, p := range all {
 		actions = appendNew(actions, p.Next...)
 	}
-	for _, last := range []string{applyMesh, applyNames} {
-		if i := slices.Index(actions, last); i >= 0 {
-			actions = append(slices.Delete(actions, i, i+1), last)
+	rank := func(action string) int {
+		words := strings.Fields(action)
+		if !strings.HasPrefix(action, "lictor apply ") {
+			return -1
 		}
+		return slices.Index([]string{"mesh", "names"}, words[len(words)-1])
 	}
+	slices.SortStableFunc(actions, func(a, b string) int { return rank(a) - rank(b) })
 	if len(actions) > 0 {
 		fmt.Fprintln(c.Env.Out, "\nNext, in this order, in the directory of the import:")
 	}

@@ -227,7 +227,7 @@ func TestMove_AdviceOmitsKeptPort(t *testing.T) {
 }
 
 func TestMove_ShowsCostOfNamePorts(t *testing.T) {
-	for next, want := range map[string]bool{"deploy web with name_ports = [80]": true, applyMesh: false} {
+	for next, want := range map[string]bool{"deploy web with name_ports = [80]": true, "lictor apply mesh": false} {
 		var out strings.Builder
 		err := Config{Env: &command.Env{Out: &out}}.show([]moveProgress{{Service: "api", Step: enforceStep, Next: []string{next}}})
 		if err != nil || strings.Contains(out.String(), "starts as root") != want {

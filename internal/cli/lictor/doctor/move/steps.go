@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/awsapi"
@@ -21,9 +22,17 @@ import (
 const (
 	enforceStep = 6
 	closeStep   = 7
-	applyMesh   = "lictor apply -owner import mesh"
-	applyNames  = "lictor apply -owner names names"
 )
+
+// applyMesh returns the command that applies the directory of s. The owner makes it fail in the directory of another import.
+func (s *movingService) applyMesh() string { return lictor.ApplyCommand(s.origin.Owner, "mesh") }
+
+func (s *movingService) applyNames() string {
+	if s.origin.Owner == lictor.OldImportOwner {
+		return lictor.ApplyCommand(lictor.OldNamesOwner, "names")
+	}
+	return lictor.ApplyCommand("", "names")
+}
 
 // moveProgress is the position of a service in the steps of docs/start/from-service-connect.md.
 type moveProgress struct {
@@ -120,7 +129,7 @@ func (m *moveState) preventDenials(s *movingService, p *moveProgress) {
 	for _, to := range m.services {
 		isCaller := func(o observed.Outsider) bool { return m.network.ownerOf(o) == s.owner() && !o.Last.Before(m.since) }
 		if len(to.names) > 0 && m.mayDeny(s, to.id) && slices.ContainsFunc(to.sockets.Callers, isCaller) {
-			p.Next = slices.Insert(p.Next, 0, allowFirst(s, to.id))
+			p.Next = slices.Insert(p.Next, 0, m.allowFirst(s, to.id))
 		}
 	}
 }
@@ -141,7 +150,7 @@ func (m *moveState) undoEnforcing(s *movingService) []string {
 	steps := []string{s.intentionCommand("audit")}
 	if len(intention.ExactDenials(m.mesh.Rules(s.id).Intentions)) > 0 {
 		steps = append(steps, "exact denials hold in audit mode too: remove the denials that step 6 added to mesh/service-intentions/"+
-			s.id.Name+`.hcl, set Mode = "audit" there, and run `+applyMesh)
+			s.id.Name+`.hcl, set Mode = "audit" there, and run `+s.applyMesh())
 	}
 	return steps
 }
@@ -209,7 +218,7 @@ func (m *moveState) checkDeployed(s *movingService) (string, []string) {
 	case len(s.tasks) == 0:
 		return "no task runs in ECS cluster " + s.origin.Cluster + ", so its step is unknown", []string{
 			"run a task of " + s.origin.Service + " with the sidecar",
-			"if the service is retired, remove Meta from mesh/service-defaults/" + s.id.Name + ".hcl, and run " + applyMesh,
+			"if the service is retired, remove Meta from mesh/service-defaults/" + s.id.Name + ".hcl, and run " + s.applyMesh(),
 		}
 	case without == len(s.tasks) && len(s.names) > 0 && !m.audits(s):
 		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, m.undoEnforcing(s)...)
@@ -235,7 +244,7 @@ func (m *moveState) checkSwitched(s *movingService) (string, []string) {
 		return "", nil
 	}
 	return fmt.Sprintf("the name table has %d of its %s", len(s.names), plural.Count(s.origin.Names, "name")),
-		[]string{applyNames}
+		[]string{s.applyNames()}
 }
 
 // outsideMesh returns the ECS services that have tasks without the mesh. Any of them can be a caller on the old path.
@@ -276,7 +285,7 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 		return "calls from outside the mesh are not observed: " + inspect.FirstItems(outside) + " may make some", nil
 	case len(atRisk) > 0:
 		return "enforcing would deny calls of " + inspect.FirstItems(atRisk),
-			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), applyMesh}
+			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), s.applyMesh()}
 	case len(s.names) > 0 && len(idle) > 0:
 		return "a service without a task can be a caller: " + inspect.FirstItems(idle), nil
 	case awaited != "":
@@ -334,7 +343,7 @@ func (m *moveState) deniedCallers(s *movingService) (callers []string) {
 func (m *moveState) checkEnforced(s *movingService) (string, []string) {
 	if callers := m.deniedCallers(s); len(callers) > 0 {
 		return "its intentions deny the observed calls of " + inspect.FirstItems(callers),
-			[]string{`add each caller to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "allow" or "deny"`, applyMesh}
+			[]string{`add each caller to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "allow" or "deny"`, s.applyMesh()}
 	}
 	if callers := m.withoutNames(s); len(callers) > 0 {
 		return "an intention allows the calls of " + inspect.FirstItems(callers) + ", which take the old path if there are any: " +
@@ -344,5 +353,5 @@ func (m *moveState) checkEnforced(s *movingService) (string, []string) {
 		return "", nil
 	}
 	return "it is in audit mode: wait until the rarest job has run",
-		[]string{`set Mode = "enforce" in mesh/service-intentions/` + s.id.Name + ".hcl", applyMesh}
+		[]string{`set Mode = "enforce" in mesh/service-intentions/` + s.id.Name + ".hcl", s.applyMesh()}
 }

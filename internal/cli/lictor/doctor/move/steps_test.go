@@ -44,7 +44,8 @@ func TestMove_Steps(t *testing.T) {
 		{func() { db.tasks = slices.Concat(old, moved) }, 1, "missing in 1 of 2 tasks → deploy DB with services/db.*, unless"},
 		{func() { db.tasks = moved }, 1, "lictor doctor -role db"},
 		{func() { db.proxies, db.names = []*api.AgentService{proxy}, names[:1] }, 2, "not observed yet"},
-		{func() { db.reported = true }, 2, "1 of its 2 names → lictor apply -owner names"},
+		{func() { db.reported = true }, 2, "1 of its 2 names → lictor apply names"},
+		{func() { db.origin.Owner = "import" }, 2, "1 of its 2 names → lictor apply -owner names names"},
 		{func() { db.names = names }, 4, "not observed: Web may"},
 		{func() { m.observed.OldPaths = []observed.OldPath{{Source: web.id, Destination: db.id, Unknown: 1}} }, 3, "web has not reported"},
 		{func() { m.observed.OldPaths[0].Connections = 2 }, 3, "old path → aws ecs update-service --cluster c --service Web"},
@@ -52,6 +53,7 @@ func TestMove_Steps(t *testing.T) {
 		{func() { web.reported = true }, 4, "no call was observed"},
 		{func() { m.observed.Calls = []observed.Call{call} }, 4, "deny calls of web → consul intention suggest"},
 		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
+		{func() { db.origin.Owner = "import-abc" }, 5, "lictor apply -owner import-abc mesh"},
 		{func() { web.tasks = nil }, 4, "can be a caller: Web"},
 		{func() { m.intentions = nil }, 6, "until they reach step 2: Web"},
 		{func() { web.tasks = moved }, 6, "revoke-security-group-ingress --group-id sg-db --protocol tcp --port 1 --cidr 10.0.0.0/16"},
@@ -176,7 +178,7 @@ func TestMove_AllowsBeforeEachDeployment(t *testing.T) {
 	m.add("stock", 8080)
 	m.add("worker", 80, callTo("cache", 11211), callTo("stock", 8080))
 	const deploy = "deploy worker with name_ports = [8080, 11211]"
-	const allow = `first add worker to mesh/service-intentions/stock.hcl, with Action = "allow", and run ` + applyMesh
+	const allow = `first add worker to mesh/service-intentions/stock.hcl, with Action = "allow", and run lictor apply mesh`
 	if got := m.text(); strings.Count(got, allow+" | "+deploy) != 2 || strings.Contains(got, "cache.hcl") {
 		t.Errorf("the report is\n%swant %q before both deployments", got, allow)
 	}

@@ -1,0 +1,47 @@
+package importecs
+
+import (
+	"cmp"
+	"path/filepath"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+)
+
+const (
+	meshOwnerFile  = "mesh/" + lictor.OwnerFile
+	namesOwnerFile = "names/" + lictor.OwnerFile
+)
+
+// directoryOwner returns the owner of mesh/: a new one, or with -add that of its file. It is "" in a directory of 0.7.0, which has none.
+func directoryOwner(opts options) (string, error) {
+	if opts.add {
+		return lictor.ReadOwner(filepath.Join(opts.out, "mesh"))
+	}
+	return lictor.NewOwner("import"), nil
+}
+
+// namesOwner is another owner than that of mesh/, or pruning one directory would delete the entries of the other.
+func (m *move) namesOwner() string { return m.owner + "-names" }
+
+// applyCommands are the commands for the directories of an import.
+type applyCommands struct {
+	Mesh, Names string
+	Undo        string // restores before/
+	AdoptNames  string // makes names/ again, after the table has moved to mesh/
+}
+
+func (m *move) applyCommands() applyCommands {
+	const takeOut = "mkdir -p names && mv mesh/proxy-defaults.hcl names/ && "
+	undo := shellquote.Command("lictor", "apply", "-prune", "-owner", cmp.Or(m.owner, lictor.OldImportOwner), "before")
+	if m.owner == "" {
+		return applyCommands{
+			Mesh: lictor.ApplyCommand(lictor.OldImportOwner, "mesh"), Names: lictor.ApplyCommand(lictor.OldNamesOwner, "names"),
+			Undo: undo, AdoptNames: takeOut + "lictor apply -adopt -owner " + lictor.OldNamesOwner + " names",
+		}
+	}
+	return applyCommands{
+		Mesh: lictor.ApplyCommand("", "mesh"), Names: lictor.ApplyCommand("", "names"), Undo: undo,
+		AdoptNames: takeOut + shellquote.Command("echo", m.namesOwner()) + " > " + namesOwnerFile + " && lictor apply -adopt names",
+	}
+}
