@@ -55,7 +55,8 @@ func importError(pkg, imported string) string {
 	}
 	from, _, _ := strings.Cut(pkg, "/")
 	to, _, _ := strings.Cut(imported, "/")
-	if from != to && !slices.Contains(layers[from], to) {
+	startsServer := pkg == "task/ecsserver" && imported == "cluster/backup" // from the data that servers have saved
+	if from != to && !slices.Contains(layers[from], to) && !startsServer {
 		return from + " may not import " + to
 	}
 	if strings.HasPrefix(pkg, "dev/awslocal") && !strings.HasPrefix(imported, "dev/awslocal") && imported != "lib/taskdef" {

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/backup"
 	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/leader"
@@ -40,6 +41,7 @@ type server struct {
 	store          *state.Store
 	port           *serverport.Listener
 	raft           *raftnode.Node
+	journal        *backup.Journal // nil except on managed servers
 	states         *statecheck.Checker
 	forward        *forward.Forwarder
 	consistency    *operation.Consistency
@@ -139,6 +141,9 @@ func (s *server) open() error {
 		return fmt.Errorf("Failed to start Consul server: %w", err)
 	}
 	s.states = s.newStateChecker(machine)
+	if err := s.openJournal(); err != nil {
+		return err
+	}
 	if err := writeNodeID(cfg.DataDir, s.nodeID); err != nil {
 		return err
 	}
@@ -196,6 +201,7 @@ func (s *server) tasks() []task {
 	return []task{
 		{"server port", s.servePort},
 		{"leader", s.leader.Run},
+		{"journal", s.runJournal},
 		{"state repair", s.states.Run},
 		{"gossip", s.gossip.Run},
 		{"members", s.watchMembers},

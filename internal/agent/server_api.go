@@ -78,14 +78,15 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	s.hasLeader = func() bool { known, _ := s.contact(); return known }
 	past, delays := &historyapi.History{}, leader.NewLockDelays()
-	backups := &operatorapi.Backups{Enabled: s.cfg.ACL.Tokens.ControlPlane != ""}
 	s.peerings = s.openPeerings()
 	s.store.Observe(func(index uint64, at time.Time, rows memdb.Changes) {
 		s.changes.Observe(index, at, rows)
 		resolver.Observe(index, at, rows)
 		past.Observe(index, at, rows)
 		delays.Observe(index, at, rows)
-		backups.Observe(index, at, rows)
+		if s.journal != nil {
+			s.journal.Observe(index, at, rows)
+		}
 		if s.peerings != nil {
 			s.peerings.Observe(index, at, rows)
 		}
@@ -228,7 +229,6 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			RaftServers:   &operatorapi.RaftServers{Backend: backend, Peers: s.raft, Members: s.servers, StatsCollector: s.statsCollector},
 			Autopilots:    &operatorapi.Autopilots{Backend: backend, Initial: s.cfg.Autopilot, AutopilotState: s.autopilot.State},
 			Snapshots:     &operatorapi.Snapshots{Backend: backend, Node: s.raft, TempDir: s.cfg.DataDir},
-			Backups:       backups,
 			Gossip:        s.gossip,
 			Servers:       s.gossip,
 			HasCapacity:   s.hasCapacity,
@@ -250,6 +250,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	s.names.Resolve, s.names.Tables = resolver.Resolve, &catalogapi.Names{Catalog: catalog, MaxStale: s.cfg.DNS.MaxStale}
 	s.metrics.OnRead(func() { s.observeServer(backend) })
 	s.serveControlPlane(a, resolver)
+	s.useJournal(&all, a)
 	s.own.Handler = a.OwnHandler()
 	s.api = serverAPI{public: a.Handler(), peer: a.PeerHandler()}
 	return a, all.Calls()

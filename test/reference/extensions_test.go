@@ -306,11 +306,7 @@ var extensions = []extension{
 	},
 	{
 		methods: "GET", path: "/v1/operator/backup", summary: "Read the state of the bucket",
-		description: "All changes of access are in the bucket once SavedIndex has reached DueIndex.", response: recovery.Backup{},
-	},
-	{
-		methods: "PUT", path: "/v1/operator/backup", summary: "Report an uploaded snapshot",
-		description: "The leader's task calls this after each upload.", request: recovery.Upload{}, response: true,
+		description: "Writes that got NOT_SAVED are in the bucket once SavedIndex has reached DueIndex.", response: recovery.Backup{},
 	},
 	{
 		methods: "GET", path: "/v1/connect/envoy/{service...}", summary: "Read a task's Envoy",

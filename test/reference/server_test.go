@@ -195,7 +195,6 @@ func (c *conformance) readMesh() {
 	c.check("GET", "/v1/operator/security", nil)
 	_, archive := c.send("GET", "/v1/snapshot", nil)
 	c.check("PUT", "/v1/snapshot/plan", strings.NewReader(string(archive)))
-	c.check("PUT", "/v1/operator/backup", object{"Index": 1})
 	c.check("GET", "/v1/operator/backup", nil)
 	c.send("PUT", "/v1/connect/ca/configuration", object{"Provider": "consul", "EndTrust": true})
 	c.check("GET", "/v1/connect/ca/rotation", nil)

@@ -74,6 +74,7 @@ func TestLoad_ClientDefaults(t *testing.T) {
 		Ports:         Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		RetryInterval: 30 * time.Second, ReconnectTimeout: 72 * time.Hour, LeaveOnTerminate: true, CentralSvcConfig: true, ConnectEnabled: true, PeeringEnabled: true, MeshCA: ca.Settings{Config: ca.DefaultConfig()},
 		DefaultQueryTime: 300 * time.Second, MaxQueryTime: 600 * time.Second, UIPath: "/ui/", EncryptVerifyIn: true, EncryptVerifyOut: true,
+		Bucket:            Bucket{Days: 30, SnapshotInterval: 30 * time.Second},
 		SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10000, RPCHold: 7 * time.Second, LeaveDrainTime: 5 * time.Second,
 		SessionTTLMin: 10 * time.Second, RaftMultiplier: 2,
 		GRPCKeepaliveInterval: 30 * time.Second, GRPCKeepaliveTimeout: 20 * time.Second, Autopilot: autopilot.Default(),

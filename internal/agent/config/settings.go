@@ -98,6 +98,7 @@ type Config struct {
 	BootstrapEntries       []configentry.Entry // created by the leader if missing; normalised
 
 	ACL         ACL
+	Bucket      Bucket
 	TLS         TLS
 	AutoEncrypt AutoEncrypt
 	Audit       Audit
@@ -150,6 +151,14 @@ type Addresses struct {
 type UnixSockets struct {
 	User, Group string // names or IDs
 	Mode        string // octal
+}
+
+// Bucket is the control_plane_bucket stanza.
+type Bucket struct {
+	Name, Region     string
+	Epoch            uint64
+	Days             int
+	SnapshotInterval time.Duration
 }
 
 // ACL is the acl stanza.

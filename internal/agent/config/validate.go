@@ -348,6 +348,9 @@ func checkRaft(c *Config) error {
 	switch {
 	case c.RaftMultiplier < 0 || c.RaftMultiplier > 10: // 0 is the default, for old files
 		return fmt.Errorf("performance.raft_multiplier must be between 0 and 10, not %d", c.RaftMultiplier)
+	case c.Bucket.Name != "" && (c.Bucket.Epoch == 0 || c.ACL.Tokens.ControlPlane == ""):
+		return errors.New("control_plane_bucket is only for the servers of lictor ecs-control-plane, since nothing else starts from " +
+			"that bucket: use consul snapshot agent for backups")
 	case c.SnapshotInterval < minSnapshotInterval:
 		return fmt.Errorf("raft_snapshot_interval must be at least %s, not %s", minSnapshotInterval, c.SnapshotInterval)
 	}

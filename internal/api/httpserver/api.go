@@ -63,6 +63,9 @@ type API struct {
 	Stalls  *stall.Detector    // of this agent; may be nil
 	UI      UI
 
+	Bucket      Bucket // writes wait for it; nil except on managed servers
+	OwnAccessor string // of the token of the servers' own writes, which do not wait
+
 	peer           bool // serves the server port
 	internalCaller bool // serves requests of the agent itself
 }

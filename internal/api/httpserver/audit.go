@@ -10,7 +10,9 @@ import (
 
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/uuid"
+	"github.com/lictor/lictor/internal/model/reason"
 )
 
 // maxErrorText is the maximum length of an error response in an audit event, in bytes.
@@ -253,7 +255,7 @@ func (w *auditWriter) recordResult() error {
 		Status: w.status, Error: w.redactor.text(strings.ToValidUTF8(string(w.text), "\uFFFD")),
 		Body: w.body.describe(w.redactor), Login: w.login,
 	}
-	if w.status == http.StatusOK {
+	if w.status == http.StatusOK || w.Header().Get(apiclient.ReasonHeader) == string(reason.NotSaved) {
 		result.Endpoint = w.endpoint
 	}
 	return w.rec.Complete(result)

@@ -344,7 +344,6 @@ var expectations = []expectation{
 	{row: "PUT /v1/snapshot", answers: only("400 ")},
 	{row: "PUT /v1/snapshot/plan", answers: only("400 ")},
 	{row: "GET /v1/operator/backup", answers: only(`200 {"Enabled":false`)},
-	{row: "PUT /v1/operator/backup", body: `{"Index":1}`, answers: only("200 true")},
 
 	{row: "GET /internal/read-index", answers: sameForAll(`200 {"Index":7`)},
 	{row: "GET /internal/raft-log", answers: sameForAll(`200 {`)},

@@ -32,6 +32,7 @@ type Request struct {
 	Reply    http.Header     // headers of the response
 	Meta     *operation.Meta // set by reads, sent as headers
 	Filtered bool            // a list without an index was filtered by permissions
+	NoWait   bool            // set by the handler: the option NoWait applies to this request
 
 	row               *Route
 	permissionChecked atomic.Bool   // a permission of the caller was checked

@@ -73,6 +73,8 @@ const (
 	FromServer                         // requires the certificate of a server of this datacenter
 	InNamespace                        // the namespace of a request applies although the permission has none
 	Audited                            // in the audit log although it is FromAgent
+	NoWait                             // the response does not wait for API.Bucket: nothing is stored, or a recovery has it repeated
+	TaskWrite                          // NoWait if Request.IsRepeated
 )
 
 // Get returns a GET route.

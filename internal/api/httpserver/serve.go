@@ -126,6 +126,9 @@ func (a *API) callHandler(w http.ResponseWriter, req *http.Request, row *Route) 
 	if row.needsPermissionCheck() && !r.permissionChecked.Load() && revealsState(response, err) {
 		return nil, nil, errUnchecked(row)
 	}
+	if err == nil {
+		response, err = a.awaitBucket(r, response)
+	}
 	return r, response, err
 }
 

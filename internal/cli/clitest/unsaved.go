@@ -47,6 +47,7 @@ func (b *FailingBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("Content-Length")
 		w.Header().Set(apiclient.ReasonHeader, string(reason.NotSaved))
 		if r.Header.Get(apiclient.UnsavedHeader) == apiclient.WithResult && !b.DropHeader {
+			result.Code = http.StatusAccepted
 			w.Header().Set(apiclient.UnsavedHeader, UnsavedText)
 		} else {
 			w.Header().Del("Content-Encoding")

@@ -82,6 +82,15 @@ func (f *FSM) ApplyAll(logs ...*raft.Log) []Applied {
 	return results
 }
 
+// Supports returns the error with which Apply would panic for the data of a log entry, or nil.
+func (f *FSM) Supports(entry []byte) error {
+	cmds, err := f.commands.decode(entry)
+	if err != nil {
+		return err
+	}
+	return f.noteFormat(cmds)
+}
+
 // steps returns a function for each command, which applies it and sets its answer.
 func (f *FSM) steps(cmds []Command, answers []any) []func(*state.Tx) error {
 	steps := make([]func(*state.Tx) error, len(cmds))

@@ -71,6 +71,9 @@ type Leader struct {
 	// Deployments judges the deployments of ECS services until its context is done; may be nil.
 	Deployments func(context.Context)
 
+	// Backups saves the state in the bucket of managed servers until its context is done; may be nil.
+	Backups func(context.Context)
+
 	// CompareStates runs until its context is done, once every server has the format of this release. With nil the format is not
 	// recorded either.
 	CompareStates func(context.Context)
@@ -121,6 +124,9 @@ func (l *Leader) term(ctx context.Context) (leads bool) {
 func (l *Leader) lead(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+	if l.Backups != nil { // first, since writes wait for it
+		tasks.Go(func() { l.Backups(ctx) })
+	}
 	if l.CompareStates != nil {
 		_ = l.raiseFormat(ctx) // before the first write of a new cluster; compareStates retries
 		tasks.Go(func() { l.compareStates(ctx) })

@@ -26,9 +26,9 @@ const (
 type s3Action struct {
 	method     string
 	onObject   bool
-	selector   string   // query parameter that selects this action; "" for the default of the method
-	params     []string // other supported query parameters
-	permission string
+	selector   string                                          // query parameter that selects this action; "" for the default of the method
+	params     []string                                        // other supported query parameters
+	permission string                                          // "" if run checks it for each key
 	run        func(*Server, *s3Request) (response, *apiError) // called with s.mu held
 }
 
@@ -41,6 +41,7 @@ var s3Actions = map[string]s3Action{
 	"HeadObject":              {http.MethodHead, true, "", nil, "s3:GetObject", (*Server).getObject},
 	"PutObject":               {http.MethodPut, true, "", nil, "s3:PutObject", (*Server).putObject},
 	"DeleteObject":            {http.MethodDelete, true, "", nil, "s3:DeleteObject", (*Server).deleteObject},
+	"DeleteObjects":           {http.MethodPost, false, "delete", nil, "", (*Server).deleteObjects},
 	"CreateMultipartUpload":   {http.MethodPost, true, "uploads", nil, "s3:PutObject", (*Server).createUpload},
 	"UploadPart":              {http.MethodPut, true, "uploadId", []string{"partNumber"}, "s3:PutObject", (*Server).uploadPart},
 	"CompleteMultipartUpload": {http.MethodPost, true, "uploadId", nil, "s3:PutObject", (*Server).completeUpload},
@@ -136,7 +137,7 @@ func (q *s3Request) decode(body []byte) *apiError {
 			crc = string(bytes.TrimSpace(body[i+len(crcHeader)+1:]))
 		}
 	}
-	if q.Method != http.MethodPut { // the checksum of CompleteMultipartUpload is that of the object
+	if q.Method != http.MethodPut && !q.URL.Query().Has("delete") { // the checksum of CompleteMultipartUpload is that of the object
 		return nil
 	}
 	encode := base64.StdEncoding.EncodeToString
@@ -157,8 +158,10 @@ func (s *Server) runS3(q *s3Request, action string) (response, *apiError) {
 	if q.bucket == nil {
 		return response{}, newError(http.StatusNotFound, "NoSuchBucket", "The bucket %s does not exist.", q.name)
 	}
-	if err := q.require(a.permission, q.key); err != nil {
-		return response{}, err
+	if a.permission != "" {
+		if err := q.require(a.permission, q.key); err != nil {
+			return response{}, err
+		}
 	}
 	if q.bucket.ObjectLock && q.Method == http.MethodPut && !q.hasChecksum {
 		return response{}, newError(http.StatusBadRequest, "InvalidRequest", "An upload to a bucket with Object Lock needs a checksum.")

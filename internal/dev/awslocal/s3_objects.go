@@ -143,6 +143,40 @@ func (s *Server) deleteObject(q *s3Request) (response, *apiError) {
 	return response{status: http.StatusNoContent}, nil
 }
 
+// deleteObjects reports a denied key in a response with status 200, as S3 does.
+func (s *Server) deleteObjects(q *s3Request) (response, *apiError) {
+	type object struct {
+		Key           string
+		Code, Message string `xml:",omitempty"`
+	}
+	var in struct {
+		Object []object
+		Quiet  bool
+	}
+	if !q.hasChecksum {
+		return response{}, newError(http.StatusBadRequest, "InvalidRequest", "The request needs Content-MD5 or a checksum.")
+	}
+	if xml.Unmarshal(q.content, &in) != nil || len(in.Object) == 0 || len(in.Object) > maxKeys {
+		return response{}, newError(http.StatusBadRequest, "MalformedXML", "The request has to list 1 to %d objects.", maxKeys)
+	}
+
+	var result struct {
+		XMLName        xml.Name `xml:"DeleteResult"`
+		Deleted, Error []object
+	}
+	for _, o := range in.Object {
+		if err := q.require("s3:DeleteObject", o.Key); err != nil {
+			result.Error = append(result.Error, object{Key: o.Key, Code: err.code, Message: err.message})
+			continue
+		}
+		delete(q.bucket.objects, o.Key)
+		if !in.Quiet {
+			result.Deleted = append(result.Deleted, o)
+		}
+	}
+	return xmlAnswer(http.StatusOK, newUUID(), result), nil
+}
+
 type listedObject struct {
 	Key, ETag    string
 	LastModified time.Time

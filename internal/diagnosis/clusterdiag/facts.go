@@ -28,6 +28,7 @@ type Facts struct {
 	Members   []autopilot.Member // the servers in gossip
 	States    *statecheck.Report // the last comparison of the servers' states
 	Recovery  recovery.Record
+	Backup    recovery.Backup
 	Versions  map[string][]string // names of all agents, by version
 	Plaintext bool                // the server port accepts it
 

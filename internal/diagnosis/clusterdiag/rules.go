@@ -16,7 +16,7 @@ import (
 // rules find nothing in facts that were not collected.
 var rules = []func(*Facts) []finding.Finding{
 	deniedLogins, unreachableIssuers, iamFallback, expiringTokens, untrustedRoles,
-	differentStates, serverHealth, lastRecovery, differentVersions, plaintextRPC,
+	differentStates, serverHealth, unsavedWrites, lastRecovery, differentVersions, plaintextRPC,
 	expiringRoot, failingProvider, waitingRotation, expiringServerCertificates,
 	gatewayConditions, gatewayCertificates,
 	deniedProxies, proxyStreams, staleMirrors, unhealthyInstances, unhealthyNodes,

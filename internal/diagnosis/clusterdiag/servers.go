@@ -22,6 +22,8 @@ const (
 	membershipGrace = 30 * time.Second
 	// mismatchNotice is how long a server is reported after its state was replaced.
 	mismatchNotice = 24 * time.Hour
+	// recoveryNotice is how long a recovery is reported that has lost nothing.
+	recoveryNotice = 24 * time.Hour
 )
 
 // ServerGrace returns how long a server with a gossip status may be unhealthy, or no voter, in a planned change.
@@ -130,21 +132,34 @@ func differentStates(facts *Facts) (found []finding.Finding) {
 	return found
 }
 
-var recoverySources = map[string]string{recovery.FromSurvivor: "the log of a surviving server", recovery.FromSnapshot: "a snapshot"}
+func unsavedWrites(facts *Facts) []finding.Finding {
+	if facts.Backup.Error == "" {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.WritesNotSaved, ofCluster, finding.Values{"error": facts.Backup.Error})}
+}
 
-// lastRecovery reports a recovery until an operator deletes its key. Any token with key:write can write that key, so no text of it
-// reaches the finding.
+var recoverySources = map[string]string{
+	recovery.FromSurvivor: "the log of a surviving server", recovery.FromSnapshot: "a snapshot", recovery.FromJournal: "the journal",
+}
+
+// lastRecovery reports a recovery until an operator deletes its key, or a complete one for a day. Any token with key:write can write
+// that key, so no text of it reaches the finding.
 func lastRecovery(facts *Facts) []finding.Finding {
 	const layout = "2006-01-02 15:04:05 UTC"
 	r := facts.Recovery
-	if r.Time.IsZero() || recoverySources[r.From] == "" {
+	if r.Time.IsZero() || recoverySources[r.From] == "" || r.Complete && facts.Now.Sub(r.Time) > recoveryNotice {
 		return nil
 	}
 	period := "before that"
 	if !r.MissingSince.IsZero() {
 		period = "since " + r.MissingSince.UTC().Format(layout)
 	}
-	f := finding.New(finding.RecoveryLostWrites, ofCluster,
+	code := finding.RecoveryLostWrites
+	if r.Complete {
+		code = finding.RecoveryComplete
+	}
+	f := finding.New(code, ofCluster,
 		finding.Values{"source": recoverySources[r.From], "time": r.Time.UTC().Format(layout), "period": period, "key": recovery.Key})
 	f.Last = r.Time
 	f.Key = r.Time.String()

@@ -44,6 +44,7 @@ func (t AcceptUnsaved) RoundTrip(req *http.Request) (*http.Response, error) {
 		res.Header.Del(ReasonHeader)
 	case hasResult:
 		_ = res.Body.Close() // it was only read
+		res.StatusCode, res.Status = http.StatusServiceUnavailable, "503 Service Unavailable"
 		res.Body, res.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
 	}
 	return res, nil

@@ -29,3 +29,8 @@ func (t *Token) Entity() string {
 	}
 	return name
 }
+
+// IsOfWorkload reports whether the token is from the login of a task or an agent, which logs out when it stops.
+func (t *Token) IsOfWorkload() bool {
+	return t.AuthMethod != "" && (t.ClaimedTask() != "" || len(t.ServiceIdentities)+len(t.NodeIdentities) > 0)
+}

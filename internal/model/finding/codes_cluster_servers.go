@@ -85,10 +85,26 @@ var (
 			"and file a bug with the leader's log output",
 		Command: "consul operator raft verify",
 	})
+	WritesNotSaved = define(Definition{
+		Code: "writes-not-saved", Group: "servers", Severity: Error, Permission: ReadOperator,
+		Headline: "The servers cannot save writes in their bucket",
+		What: "The servers cannot save writes in their bucket: {error}. Calls, logins and new tasks are not affected. " +
+			"Other writes take effect but get an error, and no lock can be acquired",
+		Remedy: "keep the servers running, since only they have these writes. Check their way to S3, the bucket's policy and its KMS key. " +
+			"They save everything as soon as S3 accepts it",
+	})
+	RecoveryComplete = define(Definition{
+		Code: "recovery-complete", Group: "recoveries", Severity: Warning, Permission: ReadOperator,
+		Headline: "The servers have recovered from the loss of their majority",
+		What:     "The servers lost their majority, and recovered from {source} at {time}. No acknowledged write is missing",
+		Remedy: "find out in ECS why their tasks stopped. This warning ends after a day, " +
+			"or when you remove it in the default partition and namespace",
+		Command: "consul kv delete {key}",
+	})
 	RecoveryLostWrites = define(Definition{
 		Code: "recovery-lost-writes", Group: "recoveries", Severity: Warning, Permission: ReadOperator,
 		Headline: "A recovery of the servers may have lost writes",
-		What:     "The servers lost their majority, and recovered from {source} at {time}. Writes {period} may be missing",
+		What:     "The servers recovered from {source} at {time}, without a complete journal. Writes {period} may be missing",
 		Remedy: "repeat the changes of that time, which the audit log lists: revoked tokens and deleted intentions may be back. " +
 			"Then remove this warning, in the default partition and namespace",
 		Command: "consul kv delete {key}",

@@ -1,19 +1,17 @@
 package recovery
 
-// BackupPath is the route of Backup and Upload.
+import "time"
+
+// BackupPath is the route of Backup.
 const BackupPath = "/v1/operator/backup"
 
 // Backup is the state of the uploads to the bucket, in the leader's memory.
 type Backup struct {
-	Enabled         bool   // the servers recover from a bucket, as those of the module control-plane do
-	DueIndex        uint64 // raft index of the last change that may have taken access away
-	RevocationIndex uint64 // raft index of the last revocation or restore
-	SavedIndex      uint64 // raft index of the last snapshot in the bucket; 0 until this leader has saved one
-}
-
-// Upload reports a snapshot that is in the bucket.
-type Upload struct {
-	Index uint64 // raft index of the snapshot
+	Enabled      bool      // the servers save their data in a bucket, as those of the module control-plane do
+	DueIndex     uint64    // raft index up to which writes wait for the bucket
+	SavedIndex   uint64    // raft index up to which the bucket has all writes; 0 while this leader does not know
+	SnapshotTime time.Time `json:",omitzero"`  // when the newest snapshot in the bucket was taken
+	Error        string    `json:",omitempty"` // why uploads have been failing for some seconds
 }
 
 // PreferReport is the value of the header Prefer (RFC 7240) with which a restore returns a RestoreReport.

@@ -10,6 +10,7 @@ const Key = "lictor/control-plane/recovery"
 const (
 	FromSurvivor = "survivor"
 	FromSnapshot = "snapshot"
+	FromJournal  = "journal" // after a snapshot
 )
 
 // Record describes a recovery.
@@ -17,4 +18,6 @@ type Record struct {
 	Time         time.Time
 	MissingSince time.Time // writes after it may be missing
 	From         string
+	// Complete is true if no acknowledged write is missing, apart from those that tasks and servers repeat.
+	Complete bool `json:",omitempty"`
 }

@@ -42,11 +42,10 @@ type plane struct {
 	failures    int // of step, since it last settled
 	lastWarning warning
 
-	record     atomic.Pointer[membership.Record] // as last read
-	observed   atomic.Pointer[observation]       // nil until the agent has responded
-	serving    atomic.Bool                       // the agent should be running
-	crashes    atomic.Int32                      // of the agent, in a row
-	backedUpAt atomic.Pointer[time.Time]         // the bucket has all changes before; nil on a follower
+	record   atomic.Pointer[membership.Record] // as last read
+	observed atomic.Pointer[observation]       // nil until the agent has responded
+	serving  atomic.Bool                       // the agent should be running
+	crashes  atomic.Int32                      // of the agent, in a row
 }
 
 // run returns after ctx has ended and the server has left, or with the reason why this task cannot be a server.
@@ -56,7 +55,7 @@ func (p *plane) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if p.disk, err = openDisk(p.config.DataDir, p.bucket.name, p.tasks.self); err != nil {
+	if p.disk, err = openDisk(p.config.DataDir, p.bucket.Name, p.tasks.self); err != nil {
 		return err
 	}
 	life, fail := context.WithCancelCause(ctx)
@@ -158,11 +157,11 @@ func (p *plane) decide(ctx context.Context, stored membership.Record, self membe
 	}
 	next, action = membership.Decide(stored, self, ended, now)
 	if action == membership.Adopt && next.Epoch != stored.Epoch { // a stopping task may have uploaded its log meanwhile
-		all, err := p.bucket.snapshots(ctx)
+		newest, err := p.bucket.Newest(ctx)
 		if err != nil {
 			return next, action, err
 		}
-		if len(all) > 0 && all[0].key() > p.prepared.newest.key() {
+		if newest.Compare(p.prepared.data.Newest) > 0 {
 			self.Prepared = nil
 			next, action = membership.Decide(stored, self, ended, now)
 		}
@@ -231,15 +230,12 @@ func (p *plane) createRecord(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := p.bucket.snapshots(ctx)
+	newest, err := p.bucket.Newest(ctx)
 	if err != nil {
 		return err
 	}
 	self := membership.Member{Task: p.tasks.self, Cluster: p.tasks.cluster, Added: time.Now().UTC()}
-	r := membership.Record{Epoch: p.disk.Epoch, Members: append([]membership.Member{self}, others...)}
-	if len(all) > 0 {
-		r.Epoch = max(r.Epoch, all[0].epoch)
-	}
+	r := membership.Record{Epoch: max(p.disk.Epoch, newest.Epoch), Members: append([]membership.Member{self}, others...)}
 	return p.bucket.writeRecord(ctx, r, "")
 }
 

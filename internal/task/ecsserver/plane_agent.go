@@ -47,8 +47,12 @@ func start(ctx context.Context, functions ...func(context.Context)) (stop func()
 
 // startAgent starts the agent, which outlives ctx so that it can leave.
 func (p *plane) startAgent(ctx context.Context) {
-	id, epoch := p.disk.ID, p.disk.Epoch
-	settings := object{"node_id": id, "data_dir": p.disk.dataDir(id)}
+	id := p.disk.ID
+	bucket := object{"name": p.bucket.Name, "region": p.bucket.Client.Options().Region, "epoch": p.disk.Epoch, "days": p.config.BackupDays}
+	if n := p.config.Timers.SnapshotSeconds; n > 0 {
+		bucket["snapshot_interval"] = strconv.Itoa(n) + "s"
+	}
+	settings := object{"node_id": id, "data_dir": p.disk.dataDir(id), "control_plane_bucket": bucket}
 	if err := p.writeAuditKey(p.disk.dataDir(id)); err != nil {
 		p.log.Warn("cannot write the key for the audit log's hashes; this server's will differ from the others'", "err", err)
 	}
@@ -63,7 +67,7 @@ func (p *plane) startAgent(ctx context.Context) {
 				p.log.Error("the agent has stopped; restarting it", "err", err)
 			}
 		}),
-		stopWork: start(ctx, p.joinMembers, func(ctx context.Context) { p.watchAgent(ctx, id, epoch) }),
+		stopWork: start(ctx, p.joinMembers, func(ctx context.Context) { p.watchAgent(ctx, id) }),
 	}
 }
 
@@ -183,7 +187,7 @@ func parseLog(stats map[string]string) (log membership.Log) {
 }
 
 // watchAgent observes the agent until ctx ends, and runs the leader's work while it leads.
-func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
+func (p *plane) watchAgent(ctx context.Context, id string) {
 	var stopLeading func()
 	var warned time.Time
 	var signing signingCheck
@@ -205,7 +209,7 @@ func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 			stopLeading = nil
 		}
 		if o.isLeader && stopLeading == nil {
-			stopLeading = p.lead(ctx, epoch)
+			stopLeading = start(ctx, p.removeEnded, p.runControllers)
 		}
 	}
 	if stopLeading != nil {

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/secretsmanager"
 
+	"github.com/lictor/lictor/internal/cluster/backup"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -26,9 +26,9 @@ import (
 )
 
 const planeDetails = `The server keeps its data on the task's own disk. It joins the servers that its S3 bucket lists, or starts a
-new cluster, and leaves at SIGTERM. The leader saves snapshots in the bucket, and does the work of
-consul-ecs controller. If a majority of the servers has stopped for good, the remaining tasks recover the
-cluster.
+new cluster, and leaves at SIGTERM. The leader saves each write in the bucket before it responds, and does the
+work of consul-ecs controller. If a majority of the servers has stopped for good, the remaining tasks
+recover the cluster.
 
 The command reads these variables:
 
@@ -111,7 +111,7 @@ func parsePlaneConfig(text string) (*PlaneConfig, error) {
 	if min(c.BackupDays, c.Timers.SnapshotSeconds, c.Timers.StatusSeconds, c.Timers.MissingSeconds) < 0 {
 		return nil, errors.New("BackupDays and Timers cannot be negative")
 	}
-	for _, setting := range []string{"bootstrap", "bootstrap_expect", "retry_join", "start_join"} {
+	for _, setting := range []string{"bootstrap", "bootstrap_expect", "retry_join", "start_join", "control_plane_bucket"} {
 		if c.Agent[setting] != nil || c.Overlay[setting] != nil {
 			return nil, fmt.Errorf("remove %s from the agent's configuration: the bucket records the cluster", setting)
 		}
@@ -165,16 +165,13 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 		"autopilot": object{"min_quorum": 3},
 		"data_dir":  config.DataDir, // for consul validate; each run has a directory below it
 	}
-	client := s3.NewFromConfig(aws, func(o *s3.Options) {
-		o.UsePathStyle, o.DisableLogOutputChecksumValidationSkipped = o.BaseEndpoint != nil, true
-	})
 	p := &plane{
 		config: config, trust: trust, access: access, address: task.NodeIP(), recoveryToken: recoveryToken,
 		tasks: &tasks{
 			ecs: ecs, self: task.TaskARN, cluster: cluster, family: task.Family,
 			missingAge: seconds(config.Timers.MissingSeconds, missingAge),
 		},
-		bucket: &bucket{client: client, name: config.Bucket, tempDir: config.DataDir},
+		bucket: &bucket{backup.NewBucket(aws, config.Bucket, config.DataDir)},
 		agent: &agent{
 			node: node, ownToken: ownToken, filesDir: config.FilesDir, layers: [3]object{config.Agent, config.Overlay, own},
 			out: env.Out, log: logging.Named(slog.New(slog.NewTextHandler(env.Err, nil)), "ecs-control-plane"),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cluster/backup"
 	"github.com/lictor/lictor/internal/task/ecsserver/membership"
 )
 
@@ -27,12 +28,12 @@ func (p *plane) leave(ctx context.Context) error {
 	defer cancel()
 	defer p.deleteMember(ctx)
 	defer p.stopAgent()
-	kind := survivor
+	kind := backup.Survivor
 	if p.process != nil {
 		p.process.stopWork()
 		o, removed := p.leaveRaft(ctx)
 		if slices.Equal(o.log.Voters, []string{p.disk.ID}) {
-			kind = final
+			kind = backup.Final
 		} else if removed || o.hasLeader { // the leader also removes a server that has left the gossip pool
 			if err := p.putLocal(ctx, "/v1/agent/leave"); err != nil {
 				p.log.Warn("cannot leave the gossip pool; the others will report this server as failed", "err", err)
@@ -56,7 +57,7 @@ func (p *plane) leave(ctx context.Context) error {
 			return p.resetEmpty(p.disk.Epoch) // ECS may restart the container
 		}
 		if !pause(ctx, time.Second) || p.crashes.Load() >= maxCrashes {
-			return fmt.Errorf("cannot save the final snapshot, so the writes since the last one may be lost: %w", err)
+			return fmt.Errorf("cannot save the final snapshot, so the next start is a recovery from the journal: %w", err)
 		}
 		p.log.Warn("cannot save the final snapshot; retrying", "err", err)
 	}

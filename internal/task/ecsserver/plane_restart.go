@@ -10,11 +10,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cluster/backup"
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/task/ecsserver/membership"
 )
@@ -35,7 +37,7 @@ func (p *plane) halt(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := p.saveLog(ctx, survivor); err != nil {
+	if err := p.saveLog(ctx, backup.Survivor); err != nil {
 		return err
 	}
 	return p.disk.update(func(s *diskState) { s.Phase = membership.Halted })
@@ -76,17 +78,18 @@ func (p *plane) saveLog(ctx context.Context, kind string) error {
 		if err != nil {
 			return err
 		}
-		defer a.close()
+		defer a.Close()
 		// The isolated agent has added entries, which must not make a short log look like a long one.
-		name := snapshotName{epoch: p.disk.Epoch, term: p.disk.Log.Term, index: p.disk.Log.Index, time: p.disk.SyncedAt, kind: kind}
-		if kind == final {
-			name.term, name.index, name.time = a.meta.Term, a.meta.Index, time.Now()
+		name := backup.SnapshotName{Time: p.disk.SyncedAt, Kind: kind}
+		name.Position = backup.Position{Epoch: p.disk.Epoch, Term: p.disk.Log.Term, Index: p.disk.Log.Index}
+		if kind == backup.Final {
+			name.Term, name.Index, name.Time = a.Meta.Term, a.Meta.Index, time.Now()
 		}
-		return p.bucket.upload(ctx, name, a)
+		return p.bucket.Upload(ctx, name, a)
 	})
 }
 
-func (p *plane) takeSnapshot(ctx context.Context) (*archive, error) {
+func (p *plane) takeSnapshot(ctx context.Context) (*backup.Archive, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	var content io.ReadCloser
@@ -98,59 +101,59 @@ func (p *plane) takeSnapshot(ctx context.Context) (*archive, error) {
 		return nil, fmt.Errorf("cannot take a snapshot: %w", err)
 	}
 	defer content.Close()
-	return readArchive(p.config.DataDir, content)
+	return backup.ReadArchive(p.config.DataDir, content)
 }
 
 // prepared is a data directory that can start the next epoch.
 type prepared struct {
 	membership.Prepared
-	newest, source snapshotName // they differ if the newest is damaged
-	missingSince   time.Time
+	data *backup.Data // whose Archive is closed
 }
 
 func (n *prepared) logStart(log *slog.Logger) {
+	from := n.data.Snapshot.Key()
 	switch {
+	case n.IsRecovery && n.data.Complete:
+		log.Warn("recovered the cluster with all acknowledged writes", "from", from, "journal_objects", n.data.Segments)
 	case n.IsRecovery:
-		log.Warn("recovered the cluster", "from", n.source.key(), "writes_may_be_missing_since", n.missingSince.UTC())
-	case n.source.epoch == 0:
+		log.Warn("recovered the cluster", "from", from, "journal_objects", n.data.Segments, "writes_may_be_missing_since", n.data.Time.UTC())
+	case n.data.Snapshot.Epoch == 0:
 		log.Info("started a new cluster")
 	default:
-		log.Info("restarted the cluster from its final snapshot", "from", n.source.key())
+		log.Info("restarted the cluster from its final snapshot", "from", from)
 	}
 }
 
-// prepare restores the newest snapshot into a new directory. epoch is the record's.
+// prepare restores the bucket's latest data into a new directory. epoch is the record's.
 func (p *plane) prepare(ctx context.Context, epoch uint64) error {
 	p.prepared = nil
-	all, err := p.bucket.snapshots(ctx)
-	if err != nil {
-		return err
-	}
 	if err := errors.Join(p.loadSecrets(ctx, true), p.disk.deleteUnused()); err != nil {
 		return err
 	}
-	if len(all) == 0 && epoch == 0 {
+	data, err := p.bucket.Load(ctx, p.log)
+	debug.FreeOSMemory() // a replay has held the whole state, and the agent needs that memory now
+	switch {
+	case errors.Is(err, backup.ErrEmpty) && epoch == 0:
 		return p.saveInitialSnapshot(ctx)
-	}
-	a, older, err := p.newestIntact(ctx, all)
-	if err != nil {
+	case errors.Is(err, backup.ErrEmpty), errors.Is(err, backup.ErrNoSnapshot):
+		return fmt.Errorf("s3://%s records a cluster, but has no intact snapshot in %s: restore an earlier version of one; or, to "+
+			"start empty or from restore_from, stop all tasks and delete %[2]s and %s", p.bucket.Name, backup.Prefix, recordKey)
+	case errors.Is(err, backup.ErrUnsupported):
+		return fmt.Errorf("%w: %w", errNotRestored, err)
+	case err != nil:
 		return err
 	}
-	defer a.close()
-	n := &prepared{newest: all[0], source: older[0]}
-	n.Epoch, n.ID = max(epoch, n.newest.epoch)+1, p.disk.newID()
-	n.IsRecovery = n.source != n.newest || n.source.kind != final || n.source.epoch < epoch
-	for _, name := range older { // a survivor may not know when it last had a leader
-		if name.time.After(n.missingSince) {
-			n.missingSince = name.time
-		}
-	}
-	index := a.meta.Index + (n.Epoch-max(n.source.epoch, 1))*epochIndexes
+	defer data.Archive.Close()
+
+	n, source := &prepared{data: data}, data.Snapshot
+	n.Epoch, n.ID = max(epoch, data.Newest.Epoch)+1, p.disk.newID()
+	n.IsRecovery = source.Kind != backup.Final || source.Position != data.Newest || source.Epoch < epoch
+	index := data.Archive.Meta.Index + (n.Epoch-max(source.Epoch, 1))*epochIndexes
 	err = p.runIsolated(ctx, object{"node_id": n.ID, "data_dir": p.disk.dataDir(n.ID), "bootstrap": true}, func(ctx context.Context) error {
-		if err := p.restore(ctx, a, index); err != nil || !n.IsRecovery {
+		if err := p.restore(ctx, data.Archive, index); err != nil || !n.IsRecovery {
 			return err
 		}
-		return retryDenied(ctx, func() error { return p.storeRecovery(ctx, n) })
+		return retryDenied(ctx, func() error { return p.storeRecovery(ctx, data) })
 	})
 	if err == nil {
 		p.prepared = n
@@ -158,36 +161,20 @@ func (p *plane) prepare(ctx context.Context, epoch uint64) error {
 	return err
 }
 
-// newestIntact returns the newest snapshot that is not damaged, and the names from it on.
-func (p *plane) newestIntact(ctx context.Context, all []snapshotName) (*archive, []snapshotName, error) {
-	for i, name := range all {
-		if name.epoch < min(1, all[0].epoch) { // the empty beginning of a cluster that has had data since
-			break
-		}
-		a, err := p.bucket.download(ctx, p.bucket.name, name.key())
-		if !errors.Is(err, errDamaged) {
-			return a, all[i:], err
-		}
-		p.log.Error("skipping a damaged snapshot", "err", err)
-	}
-	return nil, nil, fmt.Errorf("s3://%s records a cluster, but has no intact snapshot in %s: restore an earlier version of one; or, to "+
-		"start empty or from restore_from, stop all tasks and delete %[2]s and %s", p.bucket.name, snapshotPrefix, recordKey)
-}
-
 // saveInitialSnapshot uploads what a new cluster starts with, so that a recorded cluster always has a snapshot.
 func (p *plane) saveInitialSnapshot(ctx context.Context) (err error) {
-	var source *archive
+	var source *backup.Archive
 	if from := p.config.RestoreFrom; from != "" {
-		bucket, key := splitLocation(from, p.bucket.name)
-		if source, err = p.bucket.download(ctx, bucket, key); err != nil {
+		bucket, key := splitLocation(from, p.bucket.Name)
+		if source, err = p.bucket.Download(ctx, bucket, key); err != nil {
 			return fmt.Errorf("restore_from: %w", err)
 		}
-		defer source.close()
+		defer source.Close()
 	}
 	id := p.disk.newID()
 	return p.runIsolated(ctx, object{"node_id": id, "data_dir": p.disk.dataDir(id), "bootstrap": true}, func(ctx context.Context) error {
 		if source != nil {
-			if err := p.restore(ctx, source, source.meta.Index+epochIndexes); err != nil {
+			if err := p.restore(ctx, source, source.Meta.Index+epochIndexes); err != nil {
 				return fmt.Errorf("restore_from: %w", err)
 			}
 			p.log.Info("restored a backup", "from", p.config.RestoreFrom)
@@ -196,8 +183,9 @@ func (p *plane) saveInitialSnapshot(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		defer a.close()
-		return p.bucket.upload(ctx, snapshotName{term: a.meta.Term, index: a.meta.Index, time: time.Now(), kind: final}, a)
+		defer a.Close()
+		end := backup.Position{Term: a.Meta.Term, Index: a.Meta.Index}
+		return p.bucket.Upload(ctx, backup.SnapshotName{Position: end, Time: time.Now(), Kind: backup.Final}, a)
 	})
 }
 
@@ -214,8 +202,8 @@ func splitLocation(location, otherwise string) (bucket, key string) {
 // errNotRestored ends a task after some attempts, so that another one tries: its release may be too old for the snapshot.
 var errNotRestored = errors.New("cannot restore the snapshot")
 
-func (p *plane) restore(ctx context.Context, a *archive, index uint64) error {
-	content := a.withIndex(index)
+func (p *plane) restore(ctx context.Context, a *backup.Archive, index uint64) error {
+	content := a.WithIndex(index)
 	defer content.Close()
 	if err := p.client.Snapshot().Restore(new(api.WriteOptions).WithContext(ctx), content); err != nil {
 		return fmt.Errorf("%w: %w", errNotRestored, err)
@@ -223,19 +211,27 @@ func (p *plane) restore(ctx context.Context, a *archive, index uint64) error {
 	return p.awaitToken(ctx)
 }
 
-// storeRecovery keeps the MissingSince of an earlier recovery whose record no operator has deleted.
-func (p *plane) storeRecovery(ctx context.Context, n *prepared) error {
-	r := recovery.Record{Time: time.Now().UTC().Truncate(time.Second), MissingSince: n.missingSince, From: recovery.FromSnapshot}
-	if n.source.kind == survivor {
+// storeRecovery keeps the loss of an earlier recovery whose record no operator has deleted.
+func (p *plane) storeRecovery(ctx context.Context, data *backup.Data) error {
+	r := recovery.Record{Time: time.Now().UTC().Truncate(time.Second), MissingSince: data.Time, Complete: data.Complete}
+	switch {
+	case data.Snapshot.Kind == backup.Survivor:
 		r.From = recovery.FromSurvivor
+	case data.Segments > 0:
+		r.From = recovery.FromJournal
+	default:
+		r.From = recovery.FromSnapshot
 	}
 	pair, _, err := p.client.KV().Get(recovery.Key, new(api.QueryOptions).WithContext(ctx))
 	if err != nil {
 		return err
 	}
 	var earlier recovery.Record
-	if pair != nil && json.Unmarshal(pair.Value, &earlier) == nil && !earlier.Time.IsZero() && earlier.MissingSince.Before(r.MissingSince) {
-		r.MissingSince = earlier.MissingSince
+	if pair != nil && json.Unmarshal(pair.Value, &earlier) == nil && !earlier.Time.IsZero() && !earlier.Complete {
+		r.Complete = false
+		if earlier.MissingSince.Before(r.MissingSince) {
+			r.MissingSince = earlier.MissingSince
+		}
 	}
 	value, err := json.Marshal(r)
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/recovery"
 )
 
 const (
@@ -22,8 +24,9 @@ func (p *plane) completeStatus(ctx context.Context, line *status, leader bool) {
 	if r := p.record.Load(); r != nil && time.Since(r.Recovered) < recoveredTime {
 		line.Recovered = new(1)
 	}
-	if at := p.backedUpAt.Load(); at != nil {
-		line.BackupAgeMinutes = new(int(time.Since(*at).Minutes()))
+	var uploads recovery.Backup
+	if leader && p.get(ctx, recovery.BackupPath, "", &uploads) == nil && !uploads.SnapshotTime.IsZero() {
+		line.BackupAgeMinutes = new(int(time.Since(uploads.SnapshotTime).Minutes()))
 	}
 	if !p.hasJoined() { // a starting task has no clients
 		line.WriteFailed = nil
@@ -36,7 +39,10 @@ func (p *plane) completeStatus(ctx context.Context, line *status, leader bool) {
 			return err
 		})
 		if err == nil {
-			line.HasLeader, line.WriteFailed = 1, new(0)
+			line.HasLeader = 1
+			if uploads.Error == "" { // this write does not wait for the bucket, but those of users do
+				line.WriteFailed = new(0)
+			}
 			return
 		}
 	}

@@ -282,7 +282,6 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 		t.Fatal(err)
 	}
 	w.Saved = &savedState{Store: st, fsm: w.Raft.fsm}
-	w.API.Cluster.Backups = &operatorapi.Backups{}
 	w.API.Cluster.Snapshots = &operatorapi.Snapshots{Backend: b, Node: w.Saved, TempDir: t.TempDir()}
 	w.Servers = addOperator(w.API, b)
 	for _, c := range change {

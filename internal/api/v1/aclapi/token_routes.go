@@ -17,10 +17,10 @@ func (a *API) tokenRoutes() []httpserver.Route {
 			httpserver.NoDefaultToken|httpserver.NoNamespace),
 		httpserver.Post("/v1/acl/token/renew", httpserver.OnLeader, "token: any valid token is enough to request its own renewal",
 			"acl.token.renew", a.tokenRenew,
-			httpserver.NoDefaultToken|httpserver.NoNamespace),
+			httpserver.NoDefaultToken|httpserver.NoNamespace|httpserver.NoWait),
 		httpserver.Put("/v1/acl/token/renew", httpserver.OnLeader, "token: any valid token is enough to request its own renewal",
 			"acl.token.renew", a.tokenRenew,
-			httpserver.NoDefaultToken|httpserver.NoNamespace), // the published client cannot POST
+			httpserver.NoDefaultToken|httpserver.NoNamespace|httpserver.NoWait), // the published client cannot POST
 		httpserver.Get("/v1/acl/token/{accessor}", httpserver.OnServer, "acl:read", "acl.token.read", a.tokenRead),
 		httpserver.Put("/v1/acl/token/{accessor}", httpserver.OnLeader, "acl:write", "acl.token.update", a.tokenUpdate, httpserver.Primary).
 			Ignoring(ignoredOfToken, httpserver.Fields("", "AuthMethodNamespace")),

@@ -27,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -95,6 +96,8 @@ type API struct {
 
 	MeshCA func() *meshca.Status // see meshca.Rotations.Last; may be nil
 
+	Backup func() recovery.Backup // nil without a bucket
+
 	RunningTasks func(context.Context, acl.Caller, tenancy.Scope) ([]taskrole.RunningTask, error) // may be nil
 
 	IAMFallback func() time.Time // when a login has last used a stored response of IAM, zero if not lately; may be nil
@@ -125,11 +128,11 @@ func (a *API) Subject() httpserver.Subject {
 			"token: any valid token is enough; the response lists the expiries that it may read and the permissions that it lacks",
 			"operator.expirations", a.expirations, httpserver.NoNamespace),
 		httpserver.Put("/v1/operator/import-status", httpserver.OnLeader, "operator:write", "operator.import_status.set",
-			a.putImportStatus, httpserver.NoNamespace|httpserver.EntryBody),
+			a.putImportStatus, httpserver.NoNamespace|httpserver.EntryBody|httpserver.NoWait),
 		httpserver.Delete("/v1/operator/import-status", httpserver.OnLeader, "operator:write", "operator.import_status.delete",
-			a.deleteImportStatus, httpserver.NoNamespace),
+			a.deleteImportStatus, httpserver.NoNamespace|httpserver.NoWait),
 		httpserver.Put("/v1/operator/controller-status", httpserver.OnLeader, "acl:write", "operator.controller_status.set",
-			a.putControllerStatus, httpserver.NoNamespace|httpserver.EntryBody),
+			a.putControllerStatus, httpserver.NoNamespace|httpserver.EntryBody|httpserver.NoWait),
 	}, Internal: []httpserver.Route{
 		httpserver.Get("/internal/attention", httpserver.Local,
 			"none: no ACL permission is needed; servers call this route and apply ACLs to the result",

@@ -16,6 +16,9 @@ func (l *request) servers(c *Concern) error {
 		return nil
 	}
 	l.facts.States = l.StateReport()
+	if l.Backup != nil {
+		l.facts.Backup = l.Backup()
+	}
 	s, ok := l.AutopilotState()
 	if !ok {
 		c.partial = true

@@ -14,9 +14,11 @@ const (
 
 func (a *API) catalogRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/catalog/register", httpserver.OnLeader, writesServices, "catalog.register", a.catalogRegister, httpserver.EntryBody).
+		httpserver.Put("/v1/catalog/register", httpserver.OnLeader, writesServices, "catalog.register",
+			a.catalogRegister, httpserver.EntryBody|httpserver.TaskWrite).
 			Ignoring(ignoredOfRegistration...),
-		httpserver.Put("/v1/catalog/deregister", httpserver.OnLeader, writesServices, "catalog.deregister", a.catalogDeregister).
+		httpserver.Put("/v1/catalog/deregister", httpserver.OnLeader, writesServices, "catalog.deregister",
+			a.catalogDeregister, httpserver.TaskWrite).
 			Ignoring(httpserver.Fields("", "Address", "WriteRequest")),
 		httpserver.Get("/v1/catalog/nodes", httpserver.OnServer, "node:read", "catalog.nodes", a.catalogNodes, httpserver.FromNode),
 		httpserver.Get("/v1/catalog/services", httpserver.OnServer, "service:read", "catalog.services", a.catalogServices, httpserver.RefreshedCache),

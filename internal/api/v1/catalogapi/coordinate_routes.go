@@ -23,7 +23,8 @@ func (a *API) coordinateRoutes() []httpserver.Route {
 			a.coordinateDatacenters),
 		httpserver.Get("/v1/coordinate/nodes", httpserver.OnServer, "node:read", "coordinate.list", a.coordinateNodes),
 		httpserver.Get("/v1/coordinate/node/{node}", httpserver.OnServer, "node:read", "coordinate.read", a.coordinateNode),
-		httpserver.Put("/v1/coordinate/update", httpserver.OnLeader, "node:write", "coordinate.update", a.coordinateUpdate),
+		httpserver.Put("/v1/coordinate/update", httpserver.OnLeader, "node:write", "coordinate.update",
+			a.coordinateUpdate, httpserver.TaskWrite),
 	}
 }
 

@@ -26,6 +26,7 @@ func (a *API) configTxn(r *httpserver.Request) (any, error) {
 	if err := cmp.Or(errDryRun, errAuthorize, errSteps); err != nil {
 		return nil, err
 	}
+	r.NoWait = dryRun
 	var changes []entryChange
 	if err := r.ParseBody(func(text []byte) (err error) {
 		changes, err = decodeChanges(r, text)

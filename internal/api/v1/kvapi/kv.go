@@ -19,6 +19,7 @@ import (
 type KVs struct {
 	*operation.Backend
 	Rules
+	Bucket Bucket // nil except on managed servers
 }
 
 // Rules are the configured rules for keys, also in transactions.
@@ -145,8 +146,15 @@ func (e *KVs) Write(ctx context.Context, caller acl.Caller, op fsm.KVOp) (bool, 
 	if err := e.Rules.check(caller, &op); err != nil {
 		return false, err
 	}
-	_, err := e.Raft.Propose(ctx, op)
+	acquires, err := checkLock(e.Backend, e.Bucket, &op)
+	if err != nil {
+		return false, err
+	}
+	_, err = e.Raft.Propose(ctx, op)
 	switch {
+	case err == nil && op.Verb == kv.Lock && e.Bucket != nil:
+		err = e.saveLock(ctx, op, acquires)
+		return err == nil, err
 	case err == nil:
 		return true, nil
 	case errs.KindOf(err) == errs.Conflict:

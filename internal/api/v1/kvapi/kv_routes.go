@@ -120,6 +120,7 @@ func (a *API) kvPut(r *httpserver.Request) (any, error) {
 		op.Verb = kv.CAS
 	case r.Query.Has("acquire"):
 		op.Verb, op.Pair.Session = kv.Lock, r.Query.Get("acquire")
+		r.NoWait = true // Write waits
 	case r.Query.Has("release"):
 		op.Verb, op.Pair.Session = kv.Unlock, r.Query.Get("release")
 	}

@@ -19,7 +19,8 @@ func (a *API) sessionRoutes() []httpserver.Route {
 		httpserver.Put("/v1/session/create", httpserver.OnLeader, "session:write", "session.create", a.sessionCreate, httpserver.FromNode).
 			Ignoring(httpserver.Indexes("", "ID")),
 		httpserver.Put("/v1/session/destroy/{session}", httpserver.OnLeader, "session:write", "session.destroy", a.sessionDestroy),
-		httpserver.Put("/v1/session/renew/{session}", httpserver.OnLeader, "session:write", "session.renew", a.sessionRenew),
+		httpserver.Put("/v1/session/renew/{session}", httpserver.OnLeader, "session:write", "session.renew",
+			a.sessionRenew, httpserver.NoWait),
 		httpserver.Get("/v1/session/info/{session}", httpserver.OnServer, "session:read", "session.read", a.sessionRead),
 		httpserver.Get("/v1/session/node/{node}", httpserver.OnServer, "session:read", "session.list", a.sessionRead, httpserver.AnyNamespace),
 		httpserver.Get("/v1/session/list", httpserver.OnServer, "session:read", "session.list", a.sessionRead, httpserver.AnyNamespace),

@@ -28,6 +28,7 @@ type Txns struct {
 	ResultProposer ResultProposer
 	Rules
 	Catalog TxnCatalog
+	Bucket  Bucket             // nil except on managed servers
 	Metrics *telemetry.Metrics // may be nil
 }
 
@@ -50,6 +51,11 @@ func (req *TxnRequest) ReadOnly() bool {
 		}
 	}
 	return true
+}
+
+// writesOnlyCatalog reports whether no operation changes a key or a session.
+func (req *TxnRequest) writesOnlyCatalog() bool {
+	return !slices.ContainsFunc(req.Ops, func(op fsm.TxnOp) bool { return op.Session != nil || op.KV != nil && !op.Reads() })
 }
 
 // Run runs the operations. If some fail or are denied, it returns a *fsm.TxnFailure with all of them. A read-only
@@ -122,6 +128,11 @@ func (e *Txns) propose(ctx context.Context, caller acl.Caller, ops []fsm.TxnOp) 
 	permitted, err := e.prepare(g, caller, ops)
 	if err != nil {
 		return nil, err
+	}
+	for _, op := range permitted.ops {
+		if _, err := checkLock(e.Backend, e.Bucket, op.KV); err != nil {
+			return nil, err
+		}
 	}
 	answer, index, err := e.ResultProposer.ProposeWithResult(ctx, fsm.Txn{Ops: permitted.ops, Seen: g.Preconditions()})
 	if err != nil {

@@ -116,6 +116,7 @@ func (a *API) txn(r *httpserver.Request) (any, error) {
 			return nil, err
 		}
 	}
+	r.NoWait = req.ReadOnly() || req.writesOnlyCatalog() && r.IsRepeated()
 	results, meta, err := a.Txns.Run(r.Context(), r.Caller, req)
 	var failure *fsm.TxnFailure
 	answer := httpserver.Object{{Name: "Results", Value: httpserver.ListOf(results, newTxnResult)}, {Name: "Errors"}}

@@ -14,9 +14,11 @@ func (a *API) loginRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Post("/v1/acl/login", httpserver.OnLeader, "none: no ACL permission is needed; the bearer token authenticates the caller",
 			"acl.login", a.login,
-			httpserver.BigBody),
-		httpserver.Post("/v1/acl/login/explain", httpserver.OnLeader, "acl:write", "acl.login.explain", a.loginExplain, httpserver.BigBody),
-		httpserver.Put("/v1/acl/login/explain", httpserver.OnLeader, "acl:write", "acl.login.explain", a.loginExplain, httpserver.BigBody),
+			httpserver.BigBody|httpserver.NoWait),
+		httpserver.Post("/v1/acl/login/explain", httpserver.OnLeader, "acl:write", "acl.login.explain",
+			a.loginExplain, httpserver.BigBody|httpserver.NoWait),
+		httpserver.Put("/v1/acl/login/explain", httpserver.OnLeader, "acl:write", "acl.login.explain",
+			a.loginExplain, httpserver.BigBody|httpserver.NoWait),
 		httpserver.Get("/v1/acl/login-audience/{auth_method}", httpserver.OnLeader,
 			"none: no ACL permission is needed; clients request the audience before they log in", "acl.login.audience",
 			a.loginAudience),
@@ -26,13 +28,13 @@ func (a *API) loginRoutes() []httpserver.Route {
 		httpserver.Get("/v1/acl/login/{login}", httpserver.OnLeader, "acl:read", "acl.login.refused", a.loginRefused),
 		httpserver.Post("/v1/acl/oidc/auth-url", httpserver.OnLeader, "none: no ACL permission is needed; the request starts a browser login",
 			"acl.login.auth_url", a.authURL,
-			httpserver.BigBody),
+			httpserver.BigBody|httpserver.NoWait),
 		httpserver.Post("/v1/acl/oidc/callback", httpserver.OnLeader,
 			"none: no ACL permission is needed; the OIDC provider's authorization code authenticates the caller", "acl.login",
-			a.callback, httpserver.BigBody),
+			a.callback, httpserver.BigBody|httpserver.NoWait),
 		httpserver.Post("/v1/acl/logout", httpserver.OnLeader, "token: any valid ACL token is accepted; logging out deletes that token",
 			"acl.logout", a.logout,
-			httpserver.NoDefaultToken|httpserver.NoNamespace),
+			httpserver.NoDefaultToken|httpserver.NoNamespace|httpserver.TaskWrite),
 	}
 }
 

@@ -10,9 +10,12 @@ import (
 func (a *API) operatorRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Get("/v1/operator/raft/configuration", httpserver.OnServer, "operator:read", "operator.raft.configuration", a.raftConfiguration),
-		httpserver.Delete("/v1/operator/raft/peer", httpserver.OnLeader, "operator:write", "operator.raft.remove_peer", a.raftRemovePeer),
-		httpserver.Post("/v1/operator/raft/transfer-leader", httpserver.OnLeader, "operator:write", "operator.raft.transfer_leader", a.raftTransferLeader),
-		httpserver.Post("/v1/operator/raft/verify", httpserver.OnLeader, "operator:write", "operator.raft.verify", a.raftVerify),
+		httpserver.Delete("/v1/operator/raft/peer", httpserver.OnLeader, "operator:write", "operator.raft.remove_peer",
+			a.raftRemovePeer, httpserver.NoWait),
+		httpserver.Post("/v1/operator/raft/transfer-leader", httpserver.OnLeader, "operator:write", "operator.raft.transfer_leader",
+			a.raftTransferLeader, httpserver.NoWait),
+		httpserver.Post("/v1/operator/raft/verify", httpserver.OnLeader, "operator:write", "operator.raft.verify",
+			a.raftVerify, httpserver.NoWait),
 		httpserver.Get("/v1/operator/autopilot/configuration", httpserver.OnServer, "operator:read", "operator.autopilot.read", a.autopilotRead),
 		httpserver.Put("/v1/operator/autopilot/configuration", httpserver.OnLeader, "operator:write", "operator.autopilot.set", a.autopilotSet).
 			Ignoring(httpserver.Indexes("")),

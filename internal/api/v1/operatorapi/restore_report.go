@@ -158,7 +158,7 @@ func (c *comparison) tokens(now time.Time) {
 		}
 		holder := cmp.Or(next.Principal, next.Name, next.Description)
 		switch valid := current != nil && current.SecretID.Equal(next.SecretID); {
-		case !valid && isOfWorkload(next):
+		case !valid && next.IsOfWorkload():
 			ofWorkloads[workload(next)] = append(ofWorkloads[workload(next)], accessor)
 		case !valid:
 			c.addf("token %s (%.200q) is valid again", accessor, holder)

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lictor/lictor/internal/api/apitest"
-	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -43,19 +42,18 @@ func TestAccessRemoval_BackupAndRestore(t *testing.T) {
 	for _, tc := range []struct {
 		change func(*apitest.World)
 		want   string
-		due    bool
 	}{
-		{func(w *apitest.World) { w.Token(tenancy.Default, acl.Token{}) }, "", false},
-		{func(w *apitest.World) { setIAM(w, false) }, "", false},
-		{func(w *apitest.World) { setIAM(w, true) }, "", true},
-		{func(w *apitest.World) { w.Propose(fsm.LoginUndo{SecretID: task.SecretID}) }, "service login-web are valid again: 1", false},
+		{func(w *apitest.World) { w.Token(tenancy.Default, acl.Token{}) }, ""},
+		{func(w *apitest.World) { setIAM(w, false) }, ""},
+		{func(w *apitest.World) { setIAM(w, true) }, ""},
+		{func(w *apitest.World) { w.Propose(fsm.LoginUndo{SecretID: task.SecretID}) }, "service login-web are valid again: 1"},
 		{func(w *apitest.World) {
 			w.Propose(fsm.TokenDelete{Scope: tenancy.Default, AccessorID: static.AccessorID})
-		}, `("CI") is valid`, true},
-		{func(w *apitest.World) { w.Propose(fsm.AuthMethodDelete{Scope: tenancy.Default, Name: "people"}) }, role + " as lictor-admin", true},
-		{func(w *apitest.World) { setIntention(w, "web", "*", configentry.Deny) }, "web => * (allow) applies again", true},
-		{func(w *apitest.World) { setIntention(w, "*", "db", configentry.Deny) }, "* => db (deny) is removed", true},
-		{func(w *apitest.World) { setIntention(w, "api", "db", configentry.Allow) }, "", true},
+		}, `("CI") is valid`},
+		{func(w *apitest.World) { w.Propose(fsm.AuthMethodDelete{Scope: tenancy.Default, Name: "people"}) }, role + " as lictor-admin"},
+		{func(w *apitest.World) { setIntention(w, "web", "*", configentry.Deny) }, "web => * (allow) applies again"},
+		{func(w *apitest.World) { setIntention(w, "*", "db", configentry.Deny) }, "* => db (deny) is removed"},
+		{func(w *apitest.World) { setIntention(w, "api", "db", configentry.Allow) }, ""},
 	} {
 		w := apitest.NewWorld(t)
 		static = w.Token(tenancy.Default, acl.Token{Description: "CI"})
@@ -63,14 +61,8 @@ func TestAccessRemoval_BackupAndRestore(t *testing.T) {
 		setPeople(w, map[string]any{role: []any{"lictor-admin"}})
 		setIntention(w, "web", "*", configentry.Allow)
 		setIAM(w, false)
-		archive, saved := w.Archive(), w.Raft.Index
-
-		var backups operatorapi.Backups
-		w.State.Observe(backups.Observe)
+		archive := w.Archive()
 		tc.change(w)
-		if got := backups.Status(w.State.Read(), nil); got.DueIndex > saved != tc.due {
-			t.Errorf("%q: Status() = %+v after index %d, want due: %t", tc.want, got, saved, tc.due)
-		}
 
 		e, node := w.Snapshots()
 		planned := apitest.Must(e.Plan(t.Context(), w.Root, bytes.NewReader(archive)))(t).Admitted
@@ -80,9 +72,6 @@ func TestAccessRemoval_BackupAndRestore(t *testing.T) {
 		}
 		if !slices.Equal(planned, got) || node.Restores != 1 {
 			t.Errorf("Plan() = %q with %d restores, want %q with 1", planned, node.Restores, got)
-		}
-		if got := backups.Status(w.State.Read(), nil).RevocationIndex; got != w.Raft.Index {
-			t.Errorf("RevocationIndex = %d, want that of the restore, %d", got, w.Raft.Index)
 		}
 	}
 }

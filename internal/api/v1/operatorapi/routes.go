@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/recovery"
 )
 
 // API serves the routes for operating servers, and the internal routes between the cluster's agents.
@@ -15,7 +16,7 @@ type API struct {
 	RaftServers   *RaftServers
 	Autopilots    *Autopilots
 	Snapshots     *Snapshots
-	Backups       *Backups
+	Backup        func() recovery.Backup // nil without a bucket
 	States        States
 	Gossip        Keyring
 	Servers       Servers

@@ -13,9 +13,8 @@ func (a *API) snapshotRoutes() []httpserver.Route {
 		httpserver.Get("/v1/snapshot", httpserver.OnServer, "acl:write", "snapshot.save", a.snapshotSave, httpserver.LongBody|httpserver.NoNamespace),
 		httpserver.Put("/v1/snapshot", httpserver.OnLeader, "acl:write", "snapshot.restore", a.snapshotRestore, httpserver.LongBody|httpserver.NoNamespace),
 		httpserver.Put("/v1/snapshot/plan", httpserver.OnLeader, "acl:write", "snapshot.plan", a.snapshotPlan,
-			httpserver.LongBody|httpserver.NoNamespace),
+			httpserver.LongBody|httpserver.NoNamespace|httpserver.NoWait),
 		httpserver.Get(recovery.BackupPath, httpserver.OnLeader, "operator:read", "operator.backup.read", a.backupRead),
-		httpserver.Put(recovery.BackupPath, httpserver.OnLeader, "acl:write", "operator.backup.report", a.backupReport),
 	}
 }
 

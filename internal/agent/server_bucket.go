@@ -1,0 +1,50 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+
+	"github.com/lictor/lictor/internal/agent/routes"
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/cluster/backup"
+	"github.com/lictor/lictor/internal/cluster/leader"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// openJournal implements the settings control_plane_bucket. It sends no request.
+func (s *server) openJournal() error {
+	settings := s.cfg.Bucket
+	if settings.Name == "" {
+		return nil
+	}
+	aws, err := awsconfig.LoadDefaultConfig(context.Background(), awsconfig.WithRegion(settings.Region))
+	if err != nil {
+		return fmt.Errorf("control_plane_bucket: %w", err)
+	}
+
+	s.journal = &backup.Journal{
+		Bucket: backup.NewBucket(aws, settings.Name, s.cfg.DataDir), Raft: s.raft, Log: logging.Named(s.log, "backup"),
+		Epoch: settings.Epoch, Days: settings.Days, SnapshotInterval: settings.SnapshotInterval,
+	}
+	return nil
+}
+
+// useJournal makes the writes of a managed server wait for its bucket.
+func (s *server) useJournal(all *routes.All, api *httpserver.API) {
+	if s.journal == nil {
+		return
+	}
+	api.Bucket, api.OwnAccessor = s.journal, leader.ControlPlaneAccessor
+	all.Keys.KVs.Bucket, all.Keys.Txns.Bucket = s.journal, s.journal
+	all.Cluster.Backup, all.Attention.Backup = s.journal.Status, s.journal.Status
+	s.leader.Backups = s.journal.Lead
+}
+
+func (s *server) runJournal(ctx context.Context) error {
+	if s.journal == nil {
+		return nil
+	}
+	return s.journal.Run(ctx)
+}
