@@ -30,6 +30,9 @@ import (
 // runFile has the runRecord, in the directory of the logs.
 const runFile = "run.json"
 
+// stateBucket is the address of the servers' bucket in the example.
+const stateBucket = "module.control_plane.aws_s3_bucket.state"
+
 // runRecord is what a later process needs to destroy the resources of a run.
 type runRecord struct {
 	Name, Account, Region string
@@ -255,7 +258,7 @@ func (a *awsAccount) destroy(ctx context.Context) error {
 		problems = append(problems, describeLeft("the ECS services "+checkPrefix+"* in the cluster "+cluster, s.deleteServices(ctx, cluster)))
 	}
 	problems = append(problems, describeLeft("the task definitions "+s.Name+"-*", s.deregisterDefinitions(ctx)))
-	if _, err := a.terraform(ctx, "destroy", "-auto-approve", "-input=false"); err != nil {
+	if err := a.destroyExample(ctx, s); err != nil {
 		addresses, _ := a.terraform(context.WithoutCancel(ctx), "state", "list") // without the list the error still has the remedy
 		problems = append(problems, describeLeft("these resources of Terraform:\n"+indent(addresses)+"\n", err))
 	}
@@ -265,6 +268,32 @@ func (a *awsAccount) destroy(ctx context.Context) error {
 			"If Terraform was stopped while it created resources, also look for names that begin with %s", err, a.destroyCommand(), s.Name)
 	}
 	return nil
+}
+
+// destroyExample also deletes the servers' data. The first attempt stops the servers, and fails at the bucket if they have written to it.
+// The caller has checked that all resources in the state belong to the run.
+func (a *awsAccount) destroyExample(ctx context.Context, s *session) error {
+	attempt := func() error {
+		_, err := a.terraform(ctx, "destroy", "-auto-approve", "-input=false")
+		return err
+	}
+	firstErr := attempt()
+	if firstErr == nil {
+		return nil
+	}
+
+	resources, err := readResources(filepath.Join(a.exampleDir(), "terraform.tfstate"))
+	if err != nil {
+		return errors.Join(firstErr, err)
+	}
+	i := slices.IndexFunc(resources, func(r stateResource) bool { return r.address == stateBucket })
+	if i < 0 {
+		return firstErr
+	}
+	if err := s.emptyBucket(ctx, resources[i].attribute("bucket")); err != nil {
+		return errors.Join(firstErr, err)
+	}
+	return attempt()
 }
 
 func describeLeft(what string, err error) error {

@@ -292,7 +292,7 @@ func serverChecks() []*check {
 		assumption: "the last server that stops writes a snapshot, from which new ones start",
 	}, {
 		name: "two_lost_servers", run: twoLostServers, needs: []feature{execShells, cloudWatch}, minutes: 12,
-		assumption: "ECS reports two killed servers as stopped, the cluster recovers, and an alarm fires",
+		assumption: "ECS reports two killed servers as stopped, the cluster recovers with its last write, and an alarm fires",
 	}, {
 		name: "management_token", run: managementToken, needs: []feature{cloudWatch}, minutes: 3,
 		assumption: "nothing so far has used the management token, and one read with it fires an alarm",

@@ -124,7 +124,8 @@ func (s *session) s3() *s3.Client {
 
 func backup(t *trial) {
 	t.await("the bucket has a snapshot", func() error {
-		out, err := t.s3().ListObjectsV2(t.ctx, &s3.ListObjectsV2Input{Bucket: &t.Bucket, Prefix: new("snapshots/")})
+		afterJournal := "snapshots/0." // which is in snapshots/0-journal/
+		out, err := t.s3().ListObjectsV2(t.ctx, &s3.ListObjectsV2Input{Bucket: &t.Bucket, Prefix: new("snapshots/"), StartAfter: &afterJournal})
 		t.must(err)
 		return expect(len(out.Contents) > 0, "it has none")
 	})
@@ -256,7 +257,6 @@ func killedServer(t *trial) {
 
 func twoLostServers(t *trial) {
 	t.putKey()
-	t.pause(time.Minute) // writes of the last minute may be lost
 	began := time.Now()
 	t.killServers(2)
 	t.awaitOutput("consul kv get "+recoveryKey, "")

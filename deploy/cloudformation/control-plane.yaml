@@ -551,34 +551,34 @@ Resources:
   DependsOn: Service
   Properties: {Name: !Sub "/lictor/${Name}/consul-ecs-envoy-image", Type: String, Value: !Ref ConsulEcsEnvoyImage}
 
- # The cluster's data outlives the stack. The first server writes the secrets' values.
+ # The cluster's data outlives the stack, also in a rollback. The first server writes the secrets' values.
  #trivy:ignore:AWS-0098
  CaCert:
   Type: AWS::SecretsManager::Secret
   #checkov:skip=CKV_AWS_149:The certificate is public.
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
  #trivy:ignore:AWS-0098
  CaKey:
   Type: AWS::SecretsManager::Secret
   #checkov:skip=CKV_AWS_149:IAM limits who reads it.
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
  #trivy:ignore:AWS-0098
  GossipKey:
   Type: AWS::SecretsManager::Secret
   #checkov:skip=CKV_AWS_149:IAM limits who reads it.
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
  #trivy:ignore:AWS-0098
  ManagementToken:
   Type: AWS::SecretsManager::Secret
   #checkov:skip=CKV_AWS_149:IAM limits who reads it.
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
  Key:
   Type: AWS::KMS::Key
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
   Properties:
    Description: !Sub Snapshots of the Lictor cluster ${Name}
@@ -593,7 +593,7 @@ Resources:
       Resource: "*"
  MeshCaKey:
   Type: AWS::KMS::Key
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
   Properties:
    Description: !Sub Mesh CA of the Lictor cluster ${Name}
@@ -617,7 +617,7 @@ Resources:
  Bucket:
   Type: AWS::S3::Bucket
   #checkov:skip=CKV_AWS_18:It needs a second bucket. CloudTrail can log reads.
-  DeletionPolicy: Retain # a rollback would fail at its objects
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
   Properties:
    PublicAccessBlockConfiguration: {BlockPublicAcls: true, BlockPublicPolicy: true, IgnorePublicAcls: true, RestrictPublicBuckets: true}
@@ -634,7 +634,7 @@ Resources:
       AbortIncompleteMultipartUpload: {DaysAfterInitiation: 1}
  BucketPolicy:
   Type: AWS::S3::BucketPolicy
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
   Properties:
    Bucket: !Ref Bucket
@@ -797,7 +797,7 @@ Resources:
  AuditLogs:
   Type: AWS::Logs::LogGroup
   #checkov:skip=CKV_AWS_158:CloudWatch encrypts it.
-  DeletionPolicy: RetainExceptOnCreate
+  DeletionPolicy: Retain
   UpdateReplacePolicy: Retain
   Properties:
    RetentionInDays: !Ref AuditDays
@@ -832,7 +832,7 @@ Resources:
   DependsOn: [Service, WritesFailFilter]
   Properties: {
    AlarmName: !Sub "${Name}-writes-fail", Namespace: !Sub "Lictor/${Name}", MetricName: WriteFailed, Statistic: Maximum,
-   AlarmDescription: "A server's test write fails. See the servers' log for the reason.",
+   AlarmDescription: "A test write fails, or uploads to the bucket do: then writes are in force but not safe. See the servers' log.",
    ComparisonOperator: GreaterThanThreshold, Threshold: 0, Period: 60, EvaluationPeriods: 2, TreatMissingData: notBreaching,
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  RecoveredFilter:
@@ -847,7 +847,7 @@ Resources:
   DependsOn: [Service, RecoveredFilter]
   Properties: {
    AlarmName: !Sub "${Name}-recovered", Namespace: !Sub "Lictor/${Name}", MetricName: Recovered, Statistic: Maximum,
-   AlarmDescription: "The cluster recovered from the loss of a majority, and writes may be missing. The overview of the web UI shows from when.",
+   AlarmDescription: "The cluster recovered from the loss of a majority. lictor doctor reports whether any write is missing.",
    ComparisonOperator: GreaterThanThreshold, Threshold: 0, Period: 60, EvaluationPeriods: 1, TreatMissingData: notBreaching,
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  ServerMissingFilter:

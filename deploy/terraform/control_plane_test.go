@@ -285,6 +285,7 @@ func TestControlPlane_BucketPolicy(t *testing.T) {
 		{serverRole, "s3:GetObject", snapshot, nil, false},
 		{serverRole, "s3:GetObject", snapshot, map[string]string{"aws:SecureTransport": "false"}, true},
 		{serverRole, "s3:PutObject", snapshot, nil, false},
+		{serverRole, "s3:DeleteObject", stateBucket + "/snapshots/0-journal/1", nil, false},
 		{admin, "s3:PutObject", snapshot, nil, true},
 		{role + "backup-1", "s3:PutObject", snapshot, map[string]string{sse: "aws:kms", keyID: stateKey}, false},
 		{role + "backup-1", "s3:PutObject", snapshot, map[string]string{sse: "aws:kms", keyID: stateKey + "2"}, true},

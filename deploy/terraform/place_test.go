@@ -40,6 +40,9 @@ func TestControlPlane_TakenName(t *testing.T) {
 		if strings.Contains(failed, "Set name to another") != tc.wantError {
 			t.Errorf("%s: the plan reports %q, want an error: %t", tc.name, failed, tc.wantError)
 		}
+		if strings.Contains(strings.ToLower(failed), "delete") {
+			t.Errorf("%s: the plan reports %q, which advises to delete a cluster's data", tc.name, failed)
+		}
 	}
 }
 
@@ -146,7 +149,7 @@ func decorateWithLogGroup(t *testing.T, definition, group string) (output, notes
 	return string(out), strings.Join(all, "\n")
 }
 
-// A rollback deletes a nested stack that was complete, so whatever outlives a deletion may also outlive a failed first deployment.
+// The data outlives a failed first deployment too.
 func TestCloudFormation_FailedStackBlocksNothing(t *testing.T) {
 	tier.In(t, "ci:long")
 	stack := func(id string) *cfnTemplate {
@@ -155,10 +158,7 @@ func TestCloudFormation_FailedStackBlocksNothing(t *testing.T) {
 	failed, next := stack("1"), stack("2")
 	retained := 0
 	for id, resource := range failed.Resources {
-		if resource.Type == "AWS::S3::Bucket" && resource.Deletion != "Retain" {
-			t.Errorf("%s has the deletion policy %q: a rollback cannot delete a bucket with objects", id, resource.Deletion)
-		}
-		if !strings.HasPrefix(resource.Deletion, "Retain") {
+		if resource.Deletion != "Retain" {
 			continue
 		}
 		retained++
@@ -169,6 +169,6 @@ func TestCloudFormation_FailedStackBlocksNothing(t *testing.T) {
 		}
 	}
 	if want := 9; retained != want {
-		t.Errorf("%d resources outlive the stack, want %d: the secrets, the keys, the bucket with its policy, and the audit log", retained, want)
+		t.Errorf("%d resources outlive a rollback, want %d: the secrets, the keys, the bucket with its policy, and the audit log", retained, want)
 	}
 }

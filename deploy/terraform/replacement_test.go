@@ -72,6 +72,26 @@ func TestReplacement_KeysAreProtected(t *testing.T) {
 	}
 }
 
+// test/interop/terraform/removed.py removes the module's block with Terraform.
+func TestRemoval_BucketGuardsData(t *testing.T) {
+	tier.In(t, "ci:long")
+	const bucket = "resource.aws_s3_bucket.state"
+	p := controlPlane(t)
+	p.want(false, bucket, "force_destroy")
+
+	var guarded []string
+	for _, v := range p.body(bucket).Attributes["depends_on"].Expr.Variables() {
+		guarded = append(guarded, v.RootName()+"."+v[1].(hcl.TraverseAttr).Name)
+	}
+	withData := []string{"aws_kms_key", "aws_secretsmanager_secret", "aws_cloudwatch_log_group"}
+	for _, b := range p.blocks {
+		name := strings.Join(b.Labels, ".")
+		if b.Type == "resource" && slices.Contains(withData, b.Labels[0]) && !slices.Contains(guarded, name) {
+			t.Errorf("the bucket does not depend on %s, so removing the module's block deletes it", name)
+		}
+	}
+}
+
 // With create_before_destroy, the old and the new one exist at the same time.
 func TestReplacement_CertificateChangesNames(t *testing.T) {
 	tier.In(t, "ci:long")

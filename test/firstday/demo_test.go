@@ -39,6 +39,6 @@ func TestDemo(t *testing.T) {
 	a.run("the servers get the guide's settings", "terraform apply")
 	a.awaitOutput("lictor connect consul kv get owner", "shop")
 
-	a.run("destroy", a.readPage("operate/runbooks.md").block("terraform destroy"))
+	a.deleteServersAndData(a.readPage("operate/runbooks.md").block("terraform destroy"), "terraform destroy")
 	a.expectAsBefore(before)
 }

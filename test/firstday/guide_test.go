@@ -63,7 +63,7 @@ func TestGuide(t *testing.T) {
 	a.run("the names are deleted", guide.block("config delete"))
 	a.leavePipelineService(guide)
 	a.run("the team's services leave", "git checkout api.tf web.tf reports.tf; rm mesh.tf; terraform init; terraform apply")
-	a.run("the servers are deleted", "rm lictor.tf; terraform apply")
+	a.deleteServersAndData("rm lictor.tf; terraform apply", "terraform apply")
 	a.expectAsBefore(before)
 }
 
@@ -117,6 +117,18 @@ func (a *account) expectUpgradeByPin(guide page) {
 		}
 	}
 	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
+}
+
+// deleteServersAndData runs a script that has to fail at the bucket, then the runbook's step, and then the command that has failed.
+func (a *account) deleteServersAndData(script, command string) {
+	a.t.Helper()
+	// The servers write to the local AWS, but Terraform deletes the bucket in moto.
+	bucket := strings.TrimSpace(a.run("reading the bucket's name", "terraform output -raw backup_bucket"))
+	a.run("the bucket gets an object", "aws s3api put-object --key cluster.json --bucket "+bucket)
+
+	a.expectRefusal(script, "BucketNotEmpty")
+	a.run("the bucket is emptied", "BUCKET="+bucket+"\n"+a.readPage("operate/runbooks.md").block("list-object-versions"))
+	a.run("the data is deleted", command)
 }
 
 // expectAsBefore checks that nothing of Lictor is left, and that the team has lost nothing.

@@ -24,9 +24,10 @@ resource "terraform_data" "first_deployment" {
 
 # It needs s3:ListBucket, as reading the bucket does.
 data "aws_s3_objects" "snapshots" {
-  bucket   = aws_s3_bucket.state.id
-  prefix   = "snapshots/"
-  max_keys = 1
+  bucket      = aws_s3_bucket.state.id
+  prefix      = "snapshots/"
+  start_after = "snapshots/0." # the journal in snapshots/0-journal/, which can have millions of delete markers
+  max_keys    = 1
 
   depends_on = [aws_ecs_service.server, terraform_data.first_deployment]
 }

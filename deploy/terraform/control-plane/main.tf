@@ -112,7 +112,7 @@ resource "terraform_data" "deletion_protection" {
   count            = var.deletion_protection ? 1 : 0
   triggers_replace = [var.name, var.cluster, var.datacenter, aws_s3_bucket.state.id, aws_kms_key.state.id, [for arn in local.secret_arns : arn if var.secrets == null]]
 
-  depends_on = [aws_ecs_service.server, terraform_data.first_leader] # a first apply that failed can be destroyed
+  depends_on = [aws_ecs_service.server, terraform_data.first_leader] # the servers of a first apply that failed can be destroyed
 
   lifecycle {
     prevent_destroy      = true

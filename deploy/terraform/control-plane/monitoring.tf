@@ -51,11 +51,11 @@ locals {
     }
     writes-fail = {
       metric = "WriteFailed", statistic = "Maximum", below = false, limit = 0, minutes = 2, missing = false
-      text   = "A server's test write fails. See the servers' log for the reason."
+      text   = "A test write fails, or uploads to the bucket do: then writes are in force but not safe. See the servers' log."
     }
     recovered = {
       metric = "Recovered", statistic = "Maximum", below = false, limit = 0, minutes = 1, missing = false
-      text   = "The cluster recovered from the loss of a majority, and writes may be missing. The overview of the web UI shows from when."
+      text   = "The cluster recovered from the loss of a majority. lictor doctor reports whether any write is missing."
     }
     server-missing = {
       metric = "HealthyServers", statistic = "Maximum", below = true, limit = var.servers, minutes = 10, missing = false

@@ -8,5 +8,5 @@ locals {
   # In later plans the groups are the module's own.
   first_plan       = terraform_data.access.input == plantimestamp()
   taken_log_groups = [for group in data.aws_cloudwatch_log_groups.named.log_group_names : group if local.first_plan]
-  choose_name      = "Set name to another, or delete the group if it is left from a cluster that you have deleted."
+  choose_name      = "Set name to another. If you have only renamed or moved this module's block, undo that or add a moved block."
 }

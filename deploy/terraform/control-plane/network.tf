@@ -28,7 +28,7 @@ locals {
 check "zones" {
   assert {
     condition     = length(keys(local.zones)) >= 3
-    error_message = "The subnets span fewer than three availability zones (${join(", ", keys(local.zones))}). The loss of one zone can stop a majority of the servers, and lose the latest writes."
+    error_message = "The subnets span fewer than three availability zones (${join(", ", keys(local.zones))}). The loss of one zone can stop a majority of the servers."
   }
 }
 

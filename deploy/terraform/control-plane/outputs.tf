@@ -99,7 +99,7 @@ output "management_token_secret" {
 }
 
 output "backup_bucket" {
-  description = "Name of the bucket with the cluster's record and snapshots."
+  description = "Name of the bucket with the cluster's record, snapshots and journal."
   value       = aws_s3_bucket.state.id
 }
 

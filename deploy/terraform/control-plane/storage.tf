@@ -1,5 +1,5 @@
-# The secrets, and the bucket with the cluster's record and snapshots. Their names get a random suffix, because AWS keeps the name of a
-# deleted secret for 30 days.
+# The secrets, and the bucket with the cluster's record, snapshots and journal. Their names get a random suffix, because AWS keeps the
+# name of a deleted secret for 30 days.
 
 # Terraform creates them without values, and the first server fills them: no value enters the state.
 #trivy:ignore:AWS-0098 With another key each execution role would need that key for the CA's certificate.
@@ -52,13 +52,23 @@ resource "aws_kms_key" "state" {
   })
 }
 
+# Terraform ignores prevent_destroy once the module's block is removed. But S3 refuses to delete a bucket that has objects, and Terraform
+# then keeps all that the bucket depends on, by the dependencies in its state: docs/decisions/0096-control-plane.md.
 #trivy:ignore:AWS-0089 Access logs need a second bucket. CloudTrail's data events can record access.
 resource "aws_s3_bucket" "state" {
   #checkov:skip=CKV_AWS_18:Access logs need a second bucket. Only the servers and snapshot_readers can read, and CloudTrail's data events can record that.
   #checkov:skip=CKV_AWS_144:A replica in another region would be a second copy of all secrets, and is the operator's choice.
   #checkov:skip=CKV2_AWS_62:Nothing consumes notifications. An alarm reports missing snapshots.
   bucket_prefix = "${var.name}-state-"
-  force_destroy = true # deletion_protection refuses earlier, before anything is deleted
+  force_destroy = false
+
+  depends_on = [
+    aws_kms_key.state, aws_kms_key.mesh_ca, aws_secretsmanager_secret.generated,
+    aws_cloudwatch_log_group.audit, aws_cloudwatch_log_group.server, aws_cloudwatch_log_group.tasks,
+
+    # When the block is back, the log groups are still its own, and whoever applies it does not become the admin.
+    terraform_data.access, terraform_data.first_applier,
+  ]
 }
 
 resource "aws_s3_bucket_public_access_block" "state" {

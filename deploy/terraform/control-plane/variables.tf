@@ -442,7 +442,7 @@ variable "restore_from" {
 }
 
 variable "deletion_protection" {
-  description = "Whether Terraform refuses any plan that deletes the cluster's data. To lift it, also run terraform state rm on this module's terraform_data.deletion_protection."
+  description = "Whether Terraform refuses to plan a destroy, or a change that separates the servers from their data. To lift it, also run terraform state rm on this module's terraform_data.deletion_protection. With either value, the data stays until you empty the bucket."
   type        = bool
   default     = true
 }

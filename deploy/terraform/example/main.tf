@@ -74,7 +74,7 @@ output "address" {
 }
 
 output "backup_bucket" {
-  description = "Name of the S3 bucket with the snapshots."
+  description = "Name of the S3 bucket with the snapshots and the journal."
   value       = module.control_plane.backup_bucket
 }
 

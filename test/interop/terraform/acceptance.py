@@ -143,13 +143,14 @@ class Account(flow.Example):
         self.unchanged()
 
     def whole_run(self) -> None:
-        """Its cleanup also has to remove what the commands of a journey have added to the resources of Terraform."""
+        """Its cleanup also has to remove the servers' data, and what the commands of a journey have added to the resources of Terraform."""
         list_services = EC2ContainerServiceBackend.list_services
         left = []
 
         def first_request_of_cleanup(backend: EC2ContainerServiceBackend, cluster: str, *args: Any, **kwargs: Any) -> Any:
             EC2ContainerServiceBackend.list_services = list_services
             self.leave_resources_of_journey(cluster)
+            self.leave_data(cluster)
             left.append(cluster)
             return list_services(backend, cluster, *args, **kwargs)
 
@@ -159,6 +160,13 @@ class Account(flow.Example):
         assert re.match(r"A run of 1 check takes about \d+ minutes and costs about \$", out) and "1 passed, 0 failed" in out, out
         assert left, "the cleanup has not listed the services"
         self.unchanged()
+
+    def leave_data(self, name: str) -> None:
+        s3 = self.aws("s3")
+        bucket, = [b["Name"] for b in s3.list_buckets()["Buckets"] if b["Name"].startswith(name)]
+        for key in "cluster.json", "cluster.json", "snapshots/0-journal/1":
+            s3.put_object(Bucket=bucket, Key=key, Body=b"data")
+        s3.delete_object(Bucket=bucket, Key="snapshots/0-journal/1")
 
     def leave_resources_of_journey(self, name: str) -> None:
         servers = self.ecs.describe_task_definition(taskDefinition=name)["taskDefinition"]

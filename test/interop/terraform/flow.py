@@ -289,7 +289,7 @@ class Example(Directory):
         }
 
     def destroy(self):
-        """It deletes nothing while the cluster is protected, and then everything, also a bucket with objects and versions."""
+        """It deletes nothing while the cluster is protected, and the data only after the runbook's step."""
         bucket = self.run("terraform", "output", "-raw", "backup_bucket")
         for key in "cluster.json", "cluster.json", "snapshots/1.snap":
             self.aws("s3").put_object(Bucket=bucket, Key=key, Body=b"data")
@@ -303,7 +303,21 @@ class Example(Directory):
         os.remove(os.path.join(self.dir, "domain_override.tf"))
         assert (self.inventory(), self.run("terraform", "state", "list")) == before
         self.run("terraform", "state", "rm", GUARD)
+        self.empty_bucket(self.refused_at_bucket("destroy", "-auto-approve", "-refresh=false"))
         self.terraform("destroyed", "destroy", "-auto-approve", "-refresh=false")
+
+    def refused_at_bucket(self, *command):
+        """Returns the bucket that the only error of a Terraform command names."""
+        errors = self.refused(*command)
+        assert "BucketNotEmpty" in errors and errors.count("Error: ") == 1, errors
+        return re.search(r"deleting S3 Bucket \((\S+)\)", errors)[1]
+
+    def empty_bucket(self, bucket):
+        return self.shell("BUCKET=" + bucket, block("operate/runbooks.md", "list-object-versions"))
+
+    def shell(self, *scripts):
+        """Runs commands in a shell without the features of a recent bash, and returns their output."""
+        return self.run("env", "AWS_DEFAULT_REGION=" + REGION, "NO_PROXY=127.0.0.1", "sh", "-c", "\n".join(scripts))
 
     def fill_secrets(self):
         """Writes what the first server would. Terraform has left the secrets without values."""
@@ -395,6 +409,13 @@ provider "aws" {
             ours = ecs.describe_task_definition(taskDefinition=family, include=["TAGS"])
             differences = list(difflib.unified_diff(plain(registered), plain(ours), "as Terraform has registered it", "as lictor task-definition writes it"))
             assert not differences, family + ":\n" + "\n".join(differences)
+
+
+def block(page: str, text: str) -> str:
+    """Returns the only block of commands on a page of the manual that contains a text."""
+    with open("docs/" + page) as file:
+        found, = [b for b in re.findall(r"```sh.*\n((?s:.*?))```", file.read()) if text in b]
+    return found
 
 
 def go_environment() -> dict[str, str]:
@@ -514,6 +535,11 @@ def ignore_bucket_policies():
     FakeBucket.get_permission = lambda *_: PermissionResult.NEUTRAL
 
 
+def keep_suspended_versions() -> None:
+    """Terraform suspends versioning before it deletes a bucket. moto would then ignore the version in a deletion."""
+    FakeBucket.is_versioned = property(lambda bucket: bucket.versioning_status in ("Enabled", "Suspended"))
+
+
 def keep_clusters() -> None:
     """moto replaces a cluster that is created again, and lists deleted ones. ECS returns the existing one, and lists no others."""
     create = EC2ContainerServiceBackend.create_cluster
@@ -534,6 +560,7 @@ def start_moto() -> tuple[ThreadedMotoServer, str]:
     keep_descriptions()
     replay_retries()
     ignore_bucket_policies()
+    keep_suspended_versions()
     logging.getLogger("werkzeug").setLevel(logging.ERROR)  # it tells of each call
     moto = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     moto.start()

@@ -44,6 +44,10 @@ module "servers" {
 
 STORED = "aws_secretsmanager_secret", "aws_kms_key", "aws_s3_bucket"
 
+# What today's modules change in a state of the release: force_destroy, and the descriptions of two alarms.
+UPDATED_BUCKET = "aws_s3_bucket", "update"
+UPDATED_ALARMS = [("aws_cloudwatch_metric_alarm", "update")] * 2
+
 
 def git(*arguments: str) -> bytes:
     return subprocess.run(["git", *arguments], capture_output=True, check=True).stdout
@@ -79,7 +83,7 @@ class Moved(flow.Example):
         plan = json.loads(self.run("terraform", "show", "-json", "plan"))["resource_changes"]
         resources = [(r["type"], *r["change"]["actions"]) for r in plan if r["mode"] == "managed"]
         stored = sorted(r for r in resources if r[0] in STORED)
-        assert stored == sorted((kind, "no-op") for kind, count in zip(STORED, (4, 2, 1)) for _ in range(count)), stored
+        assert stored == [("aws_kms_key", "no-op")] * 2 + [UPDATED_BUCKET] + [("aws_secretsmanager_secret", "no-op")] * 4, stored
         changes = sorted(r for r in resources if r[1:] != ("no-op",))
         print(f"{len(changes)} of {len(resources)} resources change: {changes}", flush=True)
         return changes
@@ -115,11 +119,13 @@ class Moved(flow.Example):
 
         self.use(False, self.plane, self.blocks)
         self.init()
-        assert not self.planned("today's modules")
+        changes = self.planned("today's modules")
+        assert changes == [*UPDATED_ALARMS, UPDATED_BUCKET], changes
 
         self.use(False, self.plane.replace("local.consul_image", '"consul:2"'))
         changes = self.planned("a new image, without the blocks of step 3")
-        assert changes == [("aws_ecs_service", "update"), ("aws_ecs_task_definition", "create", "delete")], changes
+        deployment = [("aws_ecs_service", "update"), ("aws_ecs_task_definition", "create", "delete")]
+        assert changes == [*UPDATED_ALARMS, *deployment, UPDATED_BUCKET], changes
         self.terraform("upgraded", "apply", "plan")
         assert len(secrets) == 4 and self.secrets() == secrets, (secrets, self.secrets())
 

@@ -59,11 +59,13 @@ class Example(flow.Example):
         state = self.run("terraform", "state", "list")
         assert flow.GUARD not in state and "aws_ecs_service.task" not in state, state
         self.terraform("planned to destroy unhealthy servers", "plan", "-destroy")
-        self.unhealthy(*APPLY, "-var=consul_image=consul:next")
-        assert self.image() == "consul:next", self.image()
 
         s3 = self.aws("s3")
         bucket, = [b["Name"] for b in s3.list_buckets()["Buckets"] if b["Name"].startswith(self.name)]
+        s3.put_object(Bucket=bucket, Key="snapshots/0-journal/1", Body=b"no snapshot")
+        self.unhealthy(*APPLY, "-var=consul_image=consul:next")
+        assert self.image() == "consul:next", self.image()
+
         self.terraform("planned the repair", "plan", "-var=consul_image=consul:repaired", "-out=plan")
         s3.put_object(Bucket=bucket, Key="snapshots/1.snap", Body=b"data")
         self.terraform("repaired", "apply", "plan")
