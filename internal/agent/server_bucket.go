@@ -38,6 +38,7 @@ func (s *server) useJournal(all *routes.All, api *httpserver.API) {
 	}
 	api.Bucket, api.OwnAccessor = s.journal, leader.ControlPlaneAccessor
 	all.Keys.KVs.Bucket, all.Keys.Txns.Bucket = s.journal, s.journal
+	all.Keys.Own = s.own
 	all.Cluster.Backup, all.Attention.Backup = s.journal.Status, s.journal.Status
 	s.leader.Backups = s.journal.Lead
 }

@@ -27,6 +27,8 @@ import (
 const (
 	// failureTime is the time without progress after which uploads count as failing.
 	failureTime = 5 * time.Second
+	// slowUpload is more than twice what AWS documents for a small object.
+	slowUpload = 500 * time.Millisecond
 	// minWait is how long a write waits while uploads fail: long enough for one that succeeds again.
 	minWait = 300 * time.Millisecond
 	// maxWait is the limit while a large snapshot or backlog is uploaded. Agents wait a minute for a forwarded request.
@@ -69,10 +71,11 @@ type Journal struct {
 	// needsSnapshot is true while the log lacks entries after saved, as after a restore.
 	needsSnapshot bool
 	// failure is the error of the last upload, or nil.
-	failure    error
-	snapshotAt time.Time // when the newest snapshot was taken
-	leads      bool
-	waiting    int // calls of Await
+	failure     error
+	snapshotAt  time.Time // when the newest snapshot was taken
+	leads       bool
+	hasUploaded bool // since Lead began
+	waiting     int  // calls of Await
 }
 
 // Await returns once the bucket has every write that this server has applied, or ErrNotSaved. It continues after a loss of
@@ -145,14 +148,17 @@ func (j *Journal) failsAt() time.Time {
 	return j.progressAt.Add(failureTime)
 }
 
-// isFailing is Failing with j.mu held.
+// isFailing reports whether writes are in force that the bucket should have by now. j.mu is held.
 func (j *Journal) isFailing() bool { return j.due > j.saved && time.Now().After(j.failsAt()) }
 
-// Failing reports whether writes are in force that the bucket should have by now.
-func (j *Journal) Failing() bool {
+// AcceptsUploads reports whether the next upload can be expected to succeed. If one has failed or is slow, or this leader has had
+// none yet, it waits for the result.
+func (j *Journal) AcceptsUploads(ctx context.Context) bool {
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.isFailing()
+	isSlow := j.due > j.saved && time.Since(j.progressAt) > slowUpload
+	isFailing, isInDoubt := j.isFailing(), isSlow || j.failure != nil || !j.leads || !j.hasUploaded
+	j.mu.Unlock()
+	return !isFailing && (!isInDoubt || j.Await(ctx) == nil)
 }
 
 // Status returns the state of the uploads.

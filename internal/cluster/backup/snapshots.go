@@ -25,7 +25,7 @@ func snapshotInterval(shortest time.Duration, size int64, took time.Duration) ti
 func (j *Journal) Lead(ctx context.Context) {
 	committed := j.Raft.Committed()
 	j.update(func() {
-		j.leads, j.failure = true, nil
+		j.leads, j.hasUploaded, j.failure = true, false, nil
 		j.due, j.progressAt = max(j.due, committed), time.Now()
 		j.needsSnapshot = j.saved == 0
 		j.snapshotAt = time.Now() // until the bucket has been listed
@@ -75,7 +75,7 @@ func (j *Journal) saveSnapshots(ctx context.Context, uploaded chan<- struct{}) {
 				j.journaled = max(j.journaled, recent[0])
 			}
 			j.confirm(index)
-			j.snapshotAt = began
+			j.snapshotAt, j.hasUploaded = began, true
 		})
 		select {
 		case uploaded <- struct{}{}:

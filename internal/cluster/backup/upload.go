@@ -131,6 +131,7 @@ func (j *Journal) endUpload(u *uploads, ended *upload, err error) {
 	case err == nil:
 		j.journaled = max(j.journaled, ended.last)
 		j.confirm(ended.last)
+		j.hasUploaded = true
 		u.retry.Reset()
 		u.retryAt = time.Time{}
 	case ended.last > j.journaled: // otherwise a later upload has replaced it

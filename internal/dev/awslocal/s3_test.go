@@ -176,3 +176,19 @@ func TestS3_Refusals(t *testing.T) {
 	})
 	expectRefusal(t, get(s3.GetObjectInput{Bucket: testBucket}), "SignatureDoesNotMatch")
 }
+
+func TestS3_DeleteObjects(t *testing.T) {
+	s, client := startS3(t, Options{})
+	mustPut(t, client, "a", "1", "")
+	mustPut(t, client, "b", "2", "")
+	keys := []types.ObjectIdentifier{{Key: new("a")}, {Key: new("c")}}
+	in := &s3.DeleteObjectsInput{Bucket: testBucket, Delete: &types.Delete{Objects: keys}}
+	out, err := client.DeleteObjects(t.Context(), in)
+	if objects, _ := s.Objects(*testBucket); err != nil || len(out.Deleted) != 2 || len(objects) != 1 || objects["b"] == nil {
+		t.Errorf("DeleteObjects() = %+v, %v, and leaves %v; want a missing key to count as deleted, and b to stay", out, err, objects)
+	}
+
+	in.Delete.Objects = slices.Repeat(in.Delete.Objects, 501)
+	_, err = client.DeleteObjects(t.Context(), in)
+	expectRefusal(t, err, "MalformedXML")
+}

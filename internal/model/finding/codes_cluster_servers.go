@@ -104,7 +104,7 @@ var (
 	RecoveryLostWrites = define(Definition{
 		Code: "recovery-lost-writes", Group: "recoveries", Severity: Warning, Permission: ReadOperator,
 		Headline: "A recovery of the servers may have lost writes",
-		What:     "The servers recovered from {source} at {time}, without a complete journal. Writes {period} may be missing",
+		What:     "The servers lost their majority, and recovered from {source} at {time}. Writes {period} may be missing",
 		Remedy: "repeat the changes of that time, which the audit log lists: revoked tokens and deleted intentions may be back. " +
 			"Then remove this warning, in the default partition and namespace",
 		Command: "consul kv delete {key}",

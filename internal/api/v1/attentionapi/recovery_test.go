@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
@@ -51,6 +52,11 @@ func TestAttention_Recovery(t *testing.T) {
 
 	write(kv.Set, tenancy.Default, `{"Time": "2026-03-01T12:02:03Z", "From": "survivor"}`)
 	check("without a bound", w.Root, "default", "surviving server at 2026-03-01 12:02:03 UTC. Writes before that may be missing")
+	complete := `{"Time": "TIME", "From": "journal", "Complete": true}`
+	write(kv.Set, tenancy.Default, strings.Replace(complete, "TIME", w.Backend.Time().Add(-time.Hour).Format(time.RFC3339), 1))
+	check("complete", w.Root, "default", "No acknowledged write is missing")
+	write(kv.Set, tenancy.Default, strings.Replace(complete, "TIME", w.Backend.Time().Add(-25*time.Hour).Format(time.RFC3339), 1))
+	check("complete, and a day ago", w.Root, "default", "")
 	for _, value := range []string{"", "text", "{}", "null", strings.Replace(record, "snapshot", "a place that the writer chose", 1)} {
 		write(kv.Set, tenancy.Default, value)
 		check("value "+value, w.Root, "default", "")
@@ -58,4 +64,20 @@ func TestAttention_Recovery(t *testing.T) {
 	write(kv.Set, tenancy.Default, record)
 	write(kv.Delete, tenancy.Default, "")
 	check("deleted", w.Root, "default", "")
+}
+
+func TestAttention_WritesNotSaved(t *testing.T) {
+	w := apitest.NewWorld(t)
+	a := healthyAPI(w)
+	for _, cause := range []string{"", "AccessDenied"} {
+		a.Backup = func() recovery.Backup { return recovery.Backup{Enabled: true, Error: cause} }
+		all, _, err := a.Attention(apitest.Ctx, w.Root, "default", operation.Read{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		items := all[slices.IndexFunc(all, func(c *attentionapi.Concern) bool { return c.Kind == attentionapi.Servers })].Items
+		if (len(items) == 1 && strings.Contains(items[0].What, cause)) != (cause != "") {
+			t.Errorf("with the error %q the items are %+v", cause, items)
+		}
+	}
 }

@@ -146,15 +146,11 @@ func (e *KVs) Write(ctx context.Context, caller acl.Caller, op fsm.KVOp) (bool, 
 	if err := e.Rules.check(caller, &op); err != nil {
 		return false, err
 	}
-	acquires, err := checkLock(e.Backend, e.Bucket, &op)
-	if err != nil {
+	if err := checkLock(ctx, e.Backend, e.Bucket, &op); err != nil {
 		return false, err
 	}
-	_, err = e.Raft.Propose(ctx, op)
+	_, err := e.Raft.Propose(ctx, op)
 	switch {
-	case err == nil && op.Verb == kv.Lock && e.Bucket != nil:
-		err = e.saveLock(ctx, op, acquires)
-		return err == nil, err
 	case err == nil:
 		return true, nil
 	case errs.KindOf(err) == errs.Conflict:

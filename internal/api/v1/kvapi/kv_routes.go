@@ -120,12 +120,14 @@ func (a *API) kvPut(r *httpserver.Request) (any, error) {
 		op.Verb = kv.CAS
 	case r.Query.Has("acquire"):
 		op.Verb, op.Pair.Session = kv.Lock, r.Query.Get("acquire")
-		r.NoWait = true // Write waits
 	case r.Query.Has("release"):
 		op.Verb, op.Pair.Session = kv.Unlock, r.Query.Get("release")
 	}
 	if op.Pair.Value, err = r.ReadBody(); err != nil {
 		return nil, err
+	}
+	if op.Verb == kv.Lock && a.KVs.Bucket != nil {
+		return a.acquireSaved(r, op)
 	}
 	return a.KVs.Write(r.Context(), r.Caller, op)
 }

@@ -2,6 +2,7 @@
 package kvapi
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
@@ -12,6 +13,7 @@ type API struct {
 	KVs      *KVs
 	Sessions *Sessions
 	Txns     *Txns
+	Own      http.RoundTripper // sends requests to this agent; required with KVs.Bucket
 
 	AllowUnprintable bool // keys in paths may have unprintable characters (disable_http_unprintable_char_filter)
 }

@@ -130,7 +130,7 @@ func (e *Txns) propose(ctx context.Context, caller acl.Caller, ops []fsm.TxnOp) 
 		return nil, err
 	}
 	for _, op := range permitted.ops {
-		if _, err := checkLock(e.Backend, e.Bucket, op.KV); err != nil {
+		if err := checkLock(ctx, e.Backend, e.Bucket, op.KV); err != nil {
 			return nil, err
 		}
 	}

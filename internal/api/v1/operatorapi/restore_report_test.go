@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/state"
