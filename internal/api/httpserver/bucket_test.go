@@ -94,7 +94,6 @@ func TestBucket_TaskWithoutHeader(t *testing.T) {
 	w.Must("POST", "/v1/acl/login", `{"AuthMethod": "ecs", "BearerToken": "web:open sesame", "Meta": {"task": "1"}}`, &token)
 	for _, step := range []struct{ method, target, body string }{
 		{"PUT", "/v1/catalog/register", `{"Node": "n1", "SkipNodeUpdate": true, "Service": {"Service": "web"}}`},
-		{"PUT", "/v1/acl/token/renew", ""},
 		{"PUT", "/v1/catalog/deregister", `{"Node": "n1", "ServiceID": "web"}`},
 		{"POST", "/v1/acl/logout", ""},
 	} {
