@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"time"
 
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/backup"
 	"github.com/lictor/lictor/internal/cluster/leader"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/telemetry"
 )
 
 // openJournal implements the settings control_plane_bucket. It sends no request.
@@ -26,9 +28,15 @@ func (s *server) openJournal() error {
 
 	s.journal = &backup.Journal{
 		Bucket: backup.NewBucket(aws, settings.Name, s.cfg.DataDir), Raft: s.raft, Log: logging.Named(s.log, "backup"),
-		Epoch: settings.Epoch, Days: settings.Days, SnapshotInterval: settings.SnapshotInterval,
+		Epoch: settings.Epoch, Days: settings.Days, SnapshotInterval: settings.SnapshotInterval, OnSnapshot: s.countSnapshot,
 	}
 	return nil
+}
+
+// countSnapshot records a snapshot in the bucket like one that a client has saved, since the alert LictorNoRecentBackup counts those.
+func (s *server) countSnapshot(began time.Time) {
+	s.metrics.Since("http.operation", began,
+		telemetry.Label{Name: "operation", Value: "snapshot.save"}, telemetry.Label{Name: "outcome", Value: "ok"})
 }
 
 // useJournal makes the writes of a managed server wait for its bucket.

@@ -55,8 +55,12 @@ type Journal struct {
 
 	Days             int           // for which one snapshot a day is kept
 	SnapshotInterval time.Duration // the shortest
+	// OnSnapshot is called with the start of each snapshot that the bucket has received; may be nil.
+	OnSnapshot func(began time.Time)
 
-	changed notify.Signal
+	changed notify.Signal // after each update
+	// work also wakes Run for each call of Await. Through changed, each write would wake all others that wait.
+	work notify.Signal
 
 	mu sync.Mutex // guards all below
 	// saved is the index up to which the bucket has the state, 0 while that is unknown.
@@ -82,11 +86,16 @@ type Journal struct {
 // leadership, since any server may upload committed entries.
 func (j *Journal) Await(ctx context.Context) error {
 	began, index := time.Now(), j.Raft.Committed()
-	j.update(func() {
-		j.waiting++
-		j.request(index)
-	})
-	defer j.update(func() { j.waiting-- })
+	j.mu.Lock()
+	j.waiting++
+	j.request(index)
+	j.mu.Unlock()
+	j.work.Notify()
+	defer func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.waiting--
+	}()
 
 	for {
 		j.mu.Lock()
@@ -118,6 +127,7 @@ func (j *Journal) update(change func()) {
 	defer j.mu.Unlock()
 	change()
 	j.changed.Notify()
+	j.work.Notify()
 }
 
 // request has the entries up to index uploaded. j.mu is held.

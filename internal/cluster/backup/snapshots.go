@@ -142,5 +142,8 @@ func (j *Journal) saveSnapshot(ctx context.Context) (index uint64, interval time
 		return 0, interval, err
 	}
 	j.Log.Info("saved a snapshot", "key", name.Key(), "bytes", a.size)
+	if j.OnSnapshot != nil {
+		j.OnSnapshot(began)
+	}
 	return meta.Index, interval, nil
 }

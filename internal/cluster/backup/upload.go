@@ -53,11 +53,11 @@ func (j *Journal) Run(ctx context.Context) error {
 	u := &uploads{retry: backoff.Backoff{First: firstRetry, Last: lastRetry}}
 	for {
 		j.mu.Lock()
-		changed, wait := j.changed.Next(), j.untilUpload(u)
+		work, wait := j.work.Next(), j.untilUpload(u)
 		j.mu.Unlock()
 		if wait <= 0 {
 			j.startUpload(ctx, u, &running)
-		} else if !await(ctx, changed, wait) {
+		} else if !await(ctx, work, wait) {
 			return nil
 		}
 	}
