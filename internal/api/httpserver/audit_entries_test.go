@@ -28,3 +28,19 @@ func TestAudit_LargeConfigTxn(t *testing.T) {
 		t.Errorf("the body in the audit log is %s, %v; want the names of the written entries, without Meta", body, err)
 	}
 }
+
+func TestAudit_LargeKVTxn(t *testing.T) {
+	tier.In(t, "ci:long")
+	tr := newTrail(t)
+	w := routestest.NewWorld(t, tr.on)
+	ops := []string{`{"KV":{"Verb":"check-not-exists","Key":"read"}}`, `{"KV":{"Verb":"delete","Key":"old","Namespace":"default"}}`}
+	for i := range 64 {
+		ops = append(ops, fmt.Sprintf(`{"KV":{"Verb":"set","Key":"k%d","Value":%q}}`, i, strings.Repeat("AAAA", 1000)))
+	}
+	w.Must("PUT", "/v1/txn", "["+strings.Join(ops, ",")+"]", nil)
+	body, err := json.Marshal(tr.pairs()[0].complete.Payload.Request.Body)
+	if text := string(body); err != nil || !strings.Contains(text, `"keys":{"delete /default":["old"],"set /":["k0","k1",`) ||
+		!strings.Contains(text, `"k63"]}`) || strings.Contains(tr.out.String(), "AAAAAAAA") {
+		t.Errorf("the body in the audit log is %s, %v; want the written keys, without values", body, err)
+	}
+}

@@ -169,6 +169,7 @@ type auditBody struct {
 	io.ReadCloser
 	closed  bool // user data: only hash and size are recorded
 	entries bool // a transaction of config entries, whose names are recorded at any size
+	keys    bool // a transaction, whose written keys are recorded at any size
 	grants  bool // an auth method, whose grants are recorded at any size
 
 	mu   sync.Mutex // guards the following fields: a forwarded body is read in another goroutine
@@ -183,7 +184,7 @@ func newAuditBody(r *http.Request, row *Route, log *audit.Log) *auditBody {
 		return nil
 	}
 	return &auditBody{ReadCloser: r.Body, closed: row.options&(KVBody|EventBody) != 0, entries: row.options&EntriesBody != 0,
-		grants: strings.HasPrefix(row.Path, "/v1/acl/auth-method"), sum: log.NewHash(), log: log}
+		keys: row.options&TxnBody != 0, grants: strings.HasPrefix(row.Path, "/v1/acl/auth-method"), sum: log.NewHash(), log: log}
 }
 
 // request returns r with the recorded body.
@@ -204,7 +205,7 @@ func (b *auditBody) Read(p []byte) (int, error) {
 	b.size += int64(n)
 	b.sum.Write(p[:n])
 	limit := maxAuditBody
-	if b.entries || b.grants {
+	if b.entries || b.keys || b.grants {
 		limit = maxEntriesBody
 	}
 	if keep := min(n, limit+1-len(b.head)); keep > 0 {
@@ -235,9 +236,12 @@ func (b *auditBody) describe(s redactor) []byte {
 		}
 	}
 	names := ""
-	if b.entries {
+	switch {
+	case b.entries:
 		names = s.entryNames(b.head)
-	} else if b.grants {
+	case b.keys:
+		names = s.keyNames(b.head)
+	case b.grants:
 		names = s.grantLines(b.head)
 	}
 	return []byte(`{"hash":"` + b.log.SumHash(b.sum) + `","bytes":` + strconv.FormatInt(b.size, 10) + names + `}`)
