@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // exportedPair is a pair in the JSON format of kv export and kv import.
@@ -68,7 +69,8 @@ func kvImport() *command.Command {
 	var prefix string
 	return &command.Command{
 		Name: "import", Args: "[DATA]", Short: "Import keys that consul kv export wrote",
-		Long: "DATA is JSON as written by kv export; @file reads a file, - reads standard input.",
+		Long: "DATA is JSON as written by kv export; @file reads a file, - reads standard input. " +
+			"The keys are written in their order, up to 64 in one transaction. The import stops at the first key that fails.",
 		Flags: func(fs *flag.FlagSet) {
 			c.Scoped(fs)
 			fs.StringVar(&prefix, "prefix", "", "`prefix` to add to every key, joined with a slash")
@@ -82,16 +84,15 @@ func kvImport() *command.Command {
 			if err != nil {
 				return err
 			}
-			for _, e := range entries {
-				pair := &api.KVPair{Key: joinPrefix(prefix, e.Key), Flags: e.Flags, Value: e.decoded}
-				q := c.Write(ctx)
-				q.Namespace, q.Partition = cmp.Or(c.Namespace, e.Namespace), cmp.Or(c.Partition, e.Partition)
-				if _, err := client.KV().Put(pair, q); err != nil {
-					return command.Errorf("Error! Failed writing data for key %s: %w", pair.Key, err)
+			defaults := tenancy.Scope{Namespace: env.Getenv(api.HTTPNamespaceEnvName), Partition: env.Getenv(api.HTTPPartitionEnvName)}
+			pairs := make([]*api.KVPair, len(entries))
+			for i, e := range entries {
+				pairs[i] = &api.KVPair{
+					Key: joinPrefix(prefix, e.Key), Flags: e.Flags, Value: e.decoded,
+					Namespace: cmp.Or(c.Namespace, e.Namespace, defaults.Namespace), Partition: cmp.Or(c.Partition, e.Partition, defaults.Partition),
 				}
-				command.Fprintf(env.Out, "Imported: %s\n", pair.Key)
 			}
-			return nil
+			return newImporter(client, env.Out, defaults).write(ctx, pairs)
 		},
 	}
 }
