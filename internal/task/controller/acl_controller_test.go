@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -55,8 +58,45 @@ func TestController_DeletesTokensInAllNamespaces(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	got := slices.DeleteFunc(w.RequestList(), func(request string) bool { return !strings.HasPrefix(request, "DELETE") })
+	slices.Sort(got)
 	if !slices.Equal(got, []string{"DELETE /v1/acl/token/in-default  ", "DELETE /v1/acl/token/in-team  "}) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// Managed servers take up to 300 ms for a write, and a lost zone leaves many tasks.
+func TestController_DeletesTokensConcurrently(t *testing.T) {
+	var tokens []any
+	for n := range 16 {
+		tokens = append(tokens, loginToken(fmt.Sprint("token", n), fmt.Sprint("t", n), clusterARN))
+	}
+	var deletions atomic.Int64
+	allArrived := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v1/acl/tokens":
+			_ = json.NewEncoder(w).Encode(tokens)
+		case r.Method != http.MethodDelete:
+			http.NotFound(w, r)
+		case deletions.Add(1) == int64(len(tokens)):
+			close(allArrived)
+		default:
+			select {
+			case <-allArrived:
+			case <-r.Context().Done():
+			}
+		}
+	}))
+	defer server.Close()
+	consul, err := serverlink.NewClient(&api.Config{Address: server.URL, Transport: &http.Transport{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{Env: taskenv.Env{Log: tasktest.New(t).Logger()}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := c.reconcile(ctx); err != nil || deletions.Load() != int64(len(tokens)) {
+		t.Errorf("reconcile() = %v after %d deletions, want %d at once", err, deletions.Load(), len(tokens))
 	}
 }
 
@@ -115,7 +155,7 @@ func TestController_DeletesTokensOfStoppedTasks(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	want := []string{"DELETE /v1/acl/token/gone  ", "DELETE /v1/acl/token/gone too  "}
-	if got := w.RequestList()[2:]; !slices.Equal(got, want) {
+	if got := slices.Sorted(slices.Values(w.RequestList()[2:])); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -7,8 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 )
+
+// parallelRemovals bounds the concurrent removals. Managed servers take up to 300 ms for the deletion of a token.
+const parallelRemovals = 16
 
 // ecsTask is a task of the cluster, with the partition and namespace in its tags.
 type ecsTask struct{ id, partition, namespace string }
@@ -47,13 +52,19 @@ func (c *controller) reconcile(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(scanErr, err)
 	}
-	failed := []error{scanErr}
-	for _, entry := range entries {
+	failed := make([]error, len(entries))
+	var removals errgroup.Group
+	removals.SetLimit(parallelRemovals)
+	for i, entry := range entries {
 		if slices.Contains(ended, entry.task) {
-			failed = append(failed, entry.remove())
+			removals.Go(func() error {
+				failed[i] = entry.remove()
+				return nil
+			})
 		}
 	}
-	return errors.Join(failed...)
+	_ = removals.Wait() // failed has all errors
+	return errors.Join(scanErr, errors.Join(failed...))
 }
 
 // createNamespaces calls create for the namespaces in the tags of running tasks that have lacks. Tags are used only with partitions.
