@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -31,7 +32,8 @@ import (
 )
 
 const (
-	parallel       = 32 // concurrent requests; Consul accepts 200 connections from one address
+	parallel       = 32 // concurrent reads; Consul accepts 200 connections from one address
+	parallelWrites = 64 // managed servers take up to 300 ms for a write, and concurrent ones share that time
 	requestTimeout = 2 * time.Minute
 	headerTimeout  = 20 * time.Second
 	retryFor       = time.Minute // longer than an election
@@ -44,6 +46,9 @@ type cluster struct {
 	token  logging.Secret
 	client *http.Client
 	target *cluster // of the old cluster: the new one, whose responses are errors; may be nil
+
+	reads     chan struct{} // a semaphore for do, whose callers nest; nil for a single caller
+	lastWrite atomic.Int64  // is when a write last succeeded, in Unix nanoseconds
 
 	nonMembers    sync.Map // the responder IDs of other clusters
 	tenancyRoutes sync.Map // has "namespaces" and "partitions" if the cluster is known to have them
@@ -76,14 +81,17 @@ func openNew(env *command.Env, conn *lictor.Conn) (*cluster, error) {
 }
 
 func newCluster(name, base string, config *api.Config) *cluster {
-	config.Transport.MaxIdleConnsPerHost, config.Transport.ResponseHeaderTimeout = parallel, headerTimeout
+	config.Transport.MaxIdleConnsPerHost, config.Transport.ResponseHeaderTimeout = parallelWrites, headerTimeout
 	client := config.HttpClient
 	if client == nil {
 		client = &http.Client{Transport: config.Transport}
 	}
 	client.Timeout = requestTimeout
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // the token would follow
-	return &cluster{name: name, base: strings.TrimSuffix(base, "/"), token: logging.Secret(config.Token), client: client}
+	return &cluster{
+		name: name, base: strings.TrimSuffix(base, "/"), token: logging.Secret(config.Token), client: client,
+		reads: make(chan struct{}, parallel),
+	}
 }
 
 // request is a call of the API. path is relative to /v1/ and escaped, and may have a query.
@@ -121,18 +129,37 @@ func rejected(err error) bool {
 
 // do sends a request, and passes the response to read, which may be nil. It retries during an election or a network outage.
 func (c *cluster) do(ctx context.Context, r request, read func(*http.Response) error) error {
-	deadline, wait := time.Now().Add(retryFor), backoff.Backoff{First: 50 * time.Millisecond, Last: 2 * time.Second}
+	if r.method == http.MethodGet && c.reads != nil {
+		c.reads <- struct{}{} // the holders end with ctx
+		defer func() { <-c.reads }()
+	}
+
+	start, wait := time.Now(), backoff.Backoff{First: 50 * time.Millisecond, Last: 2 * time.Second}
 	for {
 		err := c.once(ctx, r, read)
 		if err == nil {
+			if r.method != http.MethodGet {
+				c.lastWrite.Store(time.Now().UnixNano())
+			}
 			return nil
 		}
 		final := rejected(err) || isCertificateError(err) || errors.Is(err, errNewCluster) || reason.Is(err, reason.NotSaved)
-		if final || time.Now().After(deadline) || !wait.Wait(ctx) {
+		if final || time.Now().After(c.retryDeadline(start, err)) || !wait.Wait(ctx) {
 			path, _, _ := strings.Cut(r.path, "?")
 			return fmt.Errorf("request to the %s cluster: %s /v1/%s: %w", c.name, r.method, path, err)
 		}
 	}
+}
+
+// retryDeadline returns when the retries of a request end. Under a rate limit one request can lose to the others for long, so it
+// is retried while they succeed.
+func (c *cluster) retryDeadline(start time.Time, err error) time.Time {
+	status, _ := errors.AsType[*statusError](err)
+	lastWrite := time.Unix(0, c.lastWrite.Load())
+	if status != nil && status.code == http.StatusTooManyRequests && lastWrite.After(start) {
+		return lastWrite.Add(retryFor)
+	}
+	return start.Add(retryFor)
 }
 
 func (c *cluster) once(ctx context.Context, r request, read func(*http.Response) error) error {
@@ -200,11 +227,16 @@ func (c *cluster) put(ctx context.Context, path string, scope tenancy.Scope, bod
 
 // forEach calls do concurrently for each item, and stops at the first error.
 func forEach[T any](ctx context.Context, items []T, do func(context.Context, T) error) error {
+	return forEachLimit(ctx, parallel, items, do)
+}
+
+// forEachLimit is forEach with another number of concurrent calls.
+func forEachLimit[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var workers sync.WaitGroup
 	queue := make(chan T)
-	for range min(parallel, len(items)) {
+	for range min(limit, len(items)) {
 		workers.Go(func() {
 			for item := range queue {
 				if err := do(ctx, item); err != nil {

@@ -21,21 +21,21 @@ func (c *cluster) freeNames(ctx context.Context, failed []*change, existing map[
 			needed[f.nameRef()] = f.ref
 		}
 	}
-	for _, f := range failed {
+	return forEachLimit(ctx, parallelWrites, failed, func(ctx context.Context, f *change) error {
 		if f.sign != update || !f.hasUniqueName() {
-			continue
+			return nil
 		}
 		if other, ok := needed[existing[f.ref].nameRef()]; !ok || other == f.ref {
-			continue
+			return nil
 		}
 		renamed, content := *f.object, f.fields()
 		content["Name"] = recordName + "-" + uuid.New()
 		renamed.body = encode(content)
-		if err := c.writeObject(ctx, &change{sign: update, object: &renamed}); err != nil && !rejected(err) {
+		if err := c.writeObject(ctx, &change{sign: update, object: &renamed}); !rejected(err) {
 			return err
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // writeTogether writes rejected config entries in one transaction, since some are valid only together, such as a resolver and a

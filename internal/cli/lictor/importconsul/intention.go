@@ -112,7 +112,9 @@ func (r *reader) intentionsByID(ctx context.Context, list location, in tenancy.S
 		}}})
 	})
 	if err == nil {
+		r.mu.Lock()
 		r.withoutEntries = true
+		r.mu.Unlock()
 		r.noteList(list, index)
 	}
 	return err
@@ -154,9 +156,9 @@ func (p *plan) matchIDs() {
 	}
 }
 
-// editSources makes the change in service-intentions. The sources get the order of the old entry, which Terraform compares.
-func (c *change) editSources(entry fields) {
-	_, id, _ := strings.Cut(c.id, "\x00")
+// editSources makes changes in service-intentions. The sources get the order of the old entry, which Terraform compares.
+func editSources(entry fields, changes []*change) {
+	c := changes[0]
 	order := map[string]int{}
 	for n, source := range slices.Backward(c.entry.objects("Sources")) {
 		order[c.sourceID(source)] = n - configentry.MaxSources // before the new cluster's own
@@ -166,13 +168,18 @@ func (c *change) editSources(entry fields) {
 		place  int
 	}
 	var sources []placed
-	for _, source := range entry.objects("Sources") {
-		if other := c.sourceID(source); other != id {
-			sources = append(sources, placed{source, order[other]})
+	changed := map[string]bool{}
+	for _, change := range changes {
+		_, id, _ := strings.Cut(change.id, "\x00")
+		changed[id] = true
+		if change.sign != remove {
+			sources = append(sources, placed{change.intention.source, order[id]})
 		}
 	}
-	if c.sign != remove {
-		sources = append(sources, placed{c.intention.source, order[id]})
+	for _, source := range entry.objects("Sources") {
+		if id := c.sourceID(source); !changed[id] {
+			sources = append(sources, placed{source, order[id]})
+		}
 	}
 	slices.SortStableFunc(sources, func(a, b placed) int { return cmp.Compare(a.place, b.place) })
 	list := []any{}
@@ -189,6 +196,11 @@ func (c *change) needsID() bool {
 
 // writeByID is idempotent: the first attempt is also rejected after a lost response, or after another importer's write.
 func (c *cluster) writeByID(ctx context.Context, change *change) error {
+	if change.sign == create && !change.intention.moved { // without reading the entry, which grows with each intention
+		if err := c.do(ctx, change.creationByID(), nil); !rejected(err) {
+			return err
+		}
+	}
 	err := c.writeByIDOnce(ctx, change)
 	if rejected(err) {
 		err = c.writeByIDOnce(ctx, change)
@@ -196,19 +208,23 @@ func (c *cluster) writeByID(ctx context.Context, change *change) error {
 	return err
 }
 
+const intentionsRoute = "connect/intentions"
+
+func (c *change) creationByID() request {
+	return request{http.MethodPost, intentionsRoute + "?keep-id", c.scope.PartitionRoot(), encode(c.byID())} // the body has the namespaces
+}
+
 func (c *cluster) writeByIDOnce(ctx context.Context, change *change) error {
 	stored, err := c.storedEntry(ctx, change.object)
 	if err != nil {
 		return err
 	}
-	const route = "connect/intentions"
-	id, root := change.intention.id, change.scope.PartitionRoot() // the body has the namespaces
-	write := request{http.MethodPost, route + "?keep-id", root, encode(change.byID())}
+	id, write := change.intention.id, change.creationByID()
 	var replaced []string
 	for _, source := range stored.objects("Sources") {
 		switch other := source.text("LegacyID"); {
 		case other == id:
-			write.method, write.path = http.MethodPut, route+"/"+url.PathEscape(id)
+			write.method, write.path = http.MethodPut, intentionsRoute+"/"+url.PathEscape(id)
 		case !strings.EqualFold(source.text("Name"), change.intention.source.text("Name")) ||
 			change.sourceID(source) != change.sourceID(change.intention.source):
 		case other == "":
@@ -221,7 +237,8 @@ func (c *cluster) writeByIDOnce(ctx context.Context, change *change) error {
 		replaced = append(replaced, id)
 	}
 	for _, other := range replaced {
-		if err := c.do(ctx, request{method: http.MethodDelete, path: route + "/" + url.PathEscape(other), scope: root}, nil); err != nil {
+		deletion := request{method: http.MethodDelete, path: intentionsRoute + "/" + url.PathEscape(other), scope: write.scope}
+		if err := c.do(ctx, deletion, nil); err != nil {
 			return err
 		}
 	}

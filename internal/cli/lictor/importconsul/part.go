@@ -200,14 +200,24 @@ func (c *cluster) storedEntry(ctx context.Context, o *object) (stored fields, er
 // edited returns a stored config entry after its changes.
 func edited(stored fields, batch []*change) fields {
 	entry := stored.without("Status", "Hash", "CreateIndex", "ModifyIndex")
-	for _, change := range batch {
-		entry = change.edit(entry)
+	for len(batch) > 0 {
+		n := 1
+		for n < len(batch) && batch[0].editsSourcesLike(batch[n]) {
+			n++
+		}
+		entry, batch = edit(entry, batch[:n]), batch[n:]
 	}
 	return entry
 }
 
-// edit returns a config entry after the change. nil is no entry.
-func (c *change) edit(entry fields) fields {
+// editsSourcesLike reports whether both changes write intentions, or both delete them.
+func (c *change) editsSourcesLike(other *change) bool {
+	return c.kind == kindIntention && other.kind == kindIntention && (c.sign == remove) == (other.sign == remove)
+}
+
+// edit returns a config entry after one change, or after several of its sources, which take one pass. nil is no entry.
+func edit(entry fields, changes []*change) fields {
+	c := changes[0]
 	if entry == nil && c.sign == remove {
 		return nil
 	}
@@ -217,7 +227,7 @@ func (c *change) edit(entry fields) fields {
 	}
 	switch {
 	case c.kind == kindIntention:
-		c.editSources(entry)
+		editSources(entry, changes)
 	case c.part != nil:
 		c.part.set(entry, c.sign != remove)
 	case !exists:

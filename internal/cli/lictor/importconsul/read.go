@@ -30,8 +30,7 @@ const (
 // reader reads all objects of a cluster.
 type reader struct {
 	*cluster
-	acls           bool
-	withoutEntries bool // it has intentions, but no service-intentions
+	acls bool
 
 	// details caches the objects that lists return in part, by path and ModifyIndex. Each read replaces it.
 	details, oldDetails map[string]fields
@@ -41,6 +40,8 @@ type reader struct {
 	lists    map[location]uint64 // that were read completely, with their indexes
 	listed   map[location]bool   // the config entries and auth methods in them, and the intentions with an ID
 	problems []error             // responses that were not the list
+
+	withoutEntries bool // it has intentions, but no service-intentions
 }
 
 // read passes each object to visit, possibly more than once. It continues after a response that is not the list, so that
@@ -54,14 +55,15 @@ func (r *reader) read(ctx context.Context, visit func(*object)) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range partitions {
+	err = forEach(ctx, partitions, func(ctx context.Context, p fields) error {
 		root := tenancy.Scope{Partition: p.text("Name"), Namespace: tenancy.DefaultName}
 		if root != tenancy.Default {
 			r.add(newObject(kindPartition, list, root.Partition, "partition/"), p)
 		}
-		if err := r.partition(ctx, root); err != nil {
-			return err
-		}
+		return r.partition(ctx, root)
+	})
+	if err != nil {
+		return err
 	}
 	list = location{"query", tenancy.Default}
 	return r.tolerate(r.scan(ctx, list, "ID", func(q fields) {
@@ -181,7 +183,7 @@ func (r *reader) partition(ctx context.Context, root tenancy.Scope) error {
 	if err := r.tolerate(err); err != nil {
 		return err
 	}
-	for _, n := range namespaces {
+	err = forEach(ctx, namespaces, func(ctx context.Context, n fields) error {
 		scope := tenancy.Scope{Partition: root.Partition, Namespace: n.text("Name")}
 		if scope != root {
 			r.add(newObject(kindNamespace, list, scope.Namespace, "namespace/"), n.without("ACLs"))
@@ -195,10 +197,10 @@ func (r *reader) partition(ctx context.Context, root tenancy.Scope) error {
 				return err
 			}
 		}
-		err := forEach(ctx, nodes, func(ctx context.Context, node string) error { return r.tolerate(r.node(ctx, scope, node)) })
-		if err != nil {
-			return err
-		}
+		return forEach(ctx, nodes, func(ctx context.Context, node string) error { return r.tolerate(r.node(ctx, scope, node)) })
+	})
+	if err != nil {
+		return err
 	}
 	return r.wildcardIntentions(ctx, root)
 }
@@ -405,11 +407,15 @@ func normalized(o *object) fields {
 // wildcardIntentions reads the intentions to all namespaces, which are in none of them.
 func (r *reader) wildcardIntentions(ctx context.Context, root tenancy.Scope) error {
 	list := location{"config/" + intentionsKind, tenancy.Scope{Partition: root.Partition, Namespace: tenancy.Wildcard}}
+	r.mu.Lock()
 	_, hasNamespaces := r.lists[location{"namespaces", root}]
+	withoutEntries := r.withoutEntries
+	r.mu.Unlock()
+
 	switch {
-	case r.withoutEntries && hasNamespaces:
+	case withoutEntries && hasNamespaces:
 		return r.tolerate(r.intentionsByID(ctx, list, list.scope))
-	case r.withoutEntries: // the community edition accepts them too
+	case withoutEntries: // the community edition accepts them too
 		return r.tolerate(r.intentionsByID(ctx, list, root))
 	case hasNamespaces:
 		return r.tolerate(r.entryList(ctx, list))
@@ -451,7 +457,10 @@ func (r *reader) nodes(ctx context.Context, root tenancy.Scope) (names []string,
 	r.noteList(list, index)
 	for name, node := range all {
 		o := newObject(kindNode, list, name, "catalog/node/")
-		if r.listed[o.at] = true; isExternal(node, agents[name]) {
+		r.mu.Lock()
+		r.listed[o.at] = true
+		r.mu.Unlock()
+		if isExternal(node, agents[name]) {
 			r.add(o, node.without("Datacenter"))
 			names = append(names, name)
 		}

@@ -29,19 +29,8 @@ func (c *cluster) write(ctx context.Context, changes []*change, progress func(do
 			n := batchLength(rest)
 			batches, rest = append(batches, rest[:n]), rest[n:]
 		}
-		err := forEach(ctx, batches, func(ctx context.Context, batch []*change) error {
-			if len(batch) > 1 && c.writeBatch(ctx, batch) == nil {
-				progress(len(batch))
-				return nil
-			}
-			for _, change := range batch { // singly, to find the change that the batch failed for
-				if change.err = c.writeObject(ctx, change); change.err == nil {
-					progress(1)
-				} else if !rejected(change.err) {
-					return change.err
-				}
-			}
-			return nil
+		err := forEachLimit(ctx, parallelWrites, batches, func(ctx context.Context, batch []*change) error {
+			return c.writeAccepted(ctx, batch, progress)
 		})
 		if err != nil {
 			return nil, err
@@ -54,6 +43,32 @@ func (c *cluster) write(ctx context.Context, changes []*change, progress func(do
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(changes), func(c *change) bool { return c.err == nil }), nil
+}
+
+// writeAccepted makes the changes of a batch in their order, except those that are rejected. It halves a rejected batch to find them.
+func (c *cluster) writeAccepted(ctx context.Context, batch []*change, progress func(done int)) error {
+	var err error
+	if len(batch) > 1 {
+		err = c.writeBatch(ctx, batch)
+	} else {
+		err = c.writeObject(ctx, batch[0])
+		batch[0].err = err
+	}
+
+	switch {
+	case err == nil:
+		progress(len(batch))
+		return nil
+	case !rejected(err):
+		return err
+	case len(batch) == 1:
+		return nil
+	}
+	half := len(batch) / 2
+	if err := c.writeAccepted(ctx, batch[:half], progress); err != nil {
+		return err
+	}
+	return c.writeAccepted(ctx, batch[half:], progress)
 }
 
 // errStopped is the cause of the errors of checkDenials.

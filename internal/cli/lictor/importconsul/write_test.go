@@ -80,7 +80,7 @@ func newFakeImport(t *testing.T) (i *importer, from, to *fakeCluster) {
 		f := &fakeCluster{responses: map[string]string{}}
 		server := httptest.NewServer(f)
 		t.Cleanup(server.Close)
-		return f, &reader{cluster: &cluster{name: name, base: server.URL, client: server.Client()}}
+		return f, &reader{cluster: &cluster{name: name, base: server.URL, client: server.Client(), reads: make(chan struct{}, parallel)}}
 	}
 	i = &importer{}
 	from, i.from = start("old")
