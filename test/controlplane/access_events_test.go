@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -282,24 +281,12 @@ func hasLineWith(text string, names []string) bool {
 	})
 }
 
-// killServers takes access away, and kills all servers as soon as they report that no such change is missing from the bucket.
+// killServers takes access away, and kills all servers at once.
 func (a *access) killServers() {
 	removals := []func(){a.revokePerson, a.moveDenial, a.replaceToken}
 	for _, i := range a.rand.Perm(len(removals)) {
 		removals[i]()
 	}
-	a.Await("the bucket", 0, func() error {
-		var backup struct{ DueIndex, SavedIndex uint64 }
-		_, err := a.client.Raw().Query("/v1/operator/backup", &backup, nil)
-		if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound {
-			a.t.Error("the servers do not report what the bucket has")
-			return nil
-		}
-		if backup.SavedIndex < backup.DueIndex {
-			return fmt.Errorf("it has %+v", backup)
-		}
-		return err
-	})
 	kill(a.Tasks()...)
 	a.awaitServers()
 	a.AwaitSteady()

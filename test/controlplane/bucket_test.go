@@ -4,7 +4,6 @@ package controlplane
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +100,9 @@ func (s *idle) expect(key string, recovered bool) {
 // snapshots returns the keys of the snapshots, the oldest first.
 func (s *idle) snapshots() []string {
 	objects, _ := s.AWS.Objects(s.Config.Bucket)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(key string) bool { return !strings.HasPrefix(key, "snapshots/") })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(key string) bool {
+		return !strings.HasPrefix(key, "snapshots/") || strings.HasPrefix(key, journalPrefix)
+	})
 }
 
 // awaitSnapshot waits for a snapshot with all writes so far.
@@ -109,7 +110,7 @@ func (s *idle) awaitSnapshot() {
 	s.t.Helper()
 	written := s.snapshots()
 	s.Await("two more snapshots", 0, func() error { // one may have begun before the write
-		if all := slices.DeleteFunc(s.snapshots(), func(key string) bool { return slices.Contains(written, key) }); len(all) < 2 {
+		if all := slices.DeleteFunc(s.snapshots(), isIn(written)); len(all) < 2 {
 			return fmt.Errorf("the new ones are %q", all)
 		}
 		return nil
@@ -146,7 +147,7 @@ func (s *idle) awaitLog(text string) {
 	})
 }
 
-// No periodic snapshot can save the last write.
+// An orderly stop is no recovery.
 func TestStopAll_NothingIsLost(t *testing.T) {
 	tier.In(t, "ci:servers")
 	t.Parallel()
@@ -184,25 +185,6 @@ func TestDeletedRecord_AndNewToken(t *testing.T) {
 	s.expect("kept", false)
 	if log := old.Log(controlplane.Container); !strings.Contains(log, "the server has left its cluster") {
 		t.Errorf("the old task has not left:\n%s", log)
-	}
-}
-
-func TestSecondRecovery_ReportsBothLosses(t *testing.T) {
-	tier.In(t, "release:servers")
-	t.Parallel()
-	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
-	s.Create(1)
-	s.put("kept")
-	crash := func() (report recovery.Record) {
-		s.awaitSnapshot()
-		kill(s.Tasks()...)
-		s.expect("kept", true)
-		s.must(json.Unmarshal(s.get(recovery.Key).Value, &report))
-		return report
-	}
-	first := crash()
-	if second := crash(); !second.Time.After(first.Time) || !second.MissingSince.Equal(first.MissingSince) {
-		t.Errorf("the second report is %+v, want a later Time and the MissingSince of %+v", second, first)
 	}
 }
 

@@ -11,49 +11,36 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// What the manual states.
-const (
-	lossBound    = time.Minute
-	recoveryTime = 3 * time.Minute
-)
+// recoveryTime is what the manual states.
+const recoveryTime = 3 * time.Minute
 
-// The survivor is a follower, and nothing that it has received is lost.
+// The survivor is a follower.
 func TestLostMajority_TwoTasks(t *testing.T) {
 	tier.In(t, "ci:servers")
 	s := start(t)
 	leader, others := s.Leader()
-	client, err := s.Client(others[1])
-	s.must(err)
-	received := s.writes.durable()
-	s.Await("the survivor to have the writes", 0, func() error {
-		if missing := s.missing(client, api.QueryOptions{AllowStale: true}, received); len(missing) > 0 {
-			return fmt.Errorf("it lacks %v", missing)
-		}
-		return nil
-	})
-	s.loseMajority(recovery.FromSurvivor, leader, others[0])
-	s.expectStored(received)
+	s.loseMajority(leader, others[0])
 	s.finish()
 }
 
-// A task that has started after the last snapshot is unknown to the recovered cluster, and has to keep working too.
+// A task that has started while S3 was down is unknown to the recovered cluster, and has to keep working too.
 func TestLostMajority_AllTasks(t *testing.T) {
 	tier.In(t, "ci:servers")
 	s := start(t)
-	s.hold(time.Until(s.writes.durable()[0].acknowledged.Add(lossBound + 10*time.Second))) // so that some writes must not be lost
+	s.AWS.SetFault("s3", unavailable)
 	s.startCaller()
-	s.loseMajority(recovery.FromSnapshot, s.Tasks()...)
+	s.loseMajority(s.Tasks()...)
 	s.finish()
 }
 
-// Without periodic snapshots, the bucket has a revocation and a denial, but not the deployment after them.
+// The bucket has a revocation and a denial, but not the deployment after them, for which S3 was down.
 func TestLostMajority_AfterRevocationAndDeployment(t *testing.T) {
 	tier.In(t, "ci:servers")
 	s := newSystem(t)
@@ -67,17 +54,13 @@ func TestLostMajority_AfterRevocationAndDeployment(t *testing.T) {
 	s.startMesh()
 	_, err := s.client.Raw().Write(revocation.Path+"/task/"+strings.Repeat("a", 32), revocation.Options{Force: true}, nil, nil)
 	s.must(err)
-	s.awaitBackup()
 	_, err = s.client.Connect().IntentionUpsert(&api.Intention{SourceName: "thief", DestinationName: "api", Action: "deny"}, nil)
 	s.must(err)
-	s.awaitBackup()
+	s.AWS.SetFault("s3", unavailable)
 	stopped := s.api
 	s.replaceAPI()
 
-	s.writes.allowLoss(s.began, time.Time{})
-	kill(s.Tasks()...)
-	s.writes.allowLoss(s.began, time.Now())
-	s.awaitWrite(recoveryTime)
+	s.loseMajority(s.Tasks()...)
 	var list revocation.List
 	_, err = s.client.Raw().Query(revocation.Path, &list, nil)
 	s.must(err)
@@ -86,7 +69,6 @@ func TestLostMajority_AfterRevocationAndDeployment(t *testing.T) {
 	if len(list.Records) != 1 || denial == nil {
 		t.Errorf("SAFETY: the recovered servers have %d revocations and the denial %v, want both", len(list.Records), denial)
 	}
-	s.logf("recovered")
 	s.Await("the catalog to catch up", 0, func() error {
 		instances, _, err := s.client.Health().Connect("api", "", true, nil)
 		if err == nil && (len(instances) != 1 || strings.Contains(instances[0].Service.ID, stopped.ID)) {
@@ -97,40 +79,19 @@ func TestLostMajority_AfterRevocationAndDeployment(t *testing.T) {
 	s.hold(2 * time.Second) // for some calls
 }
 
-func (s *system) awaitBackup() {
+// loseMajority kills tasks at once, ends an outage of S3, and checks the recovery and its report.
+func (s *system) loseMajority(tasks ...*taskrun.Task) {
 	s.t.Helper()
-	began := time.Now()
-	s.Await("the change to be in the bucket", 0, func() error {
-		var status recovery.Backup
-		_, err := s.client.Raw().Query(recovery.BackupPath, &status, nil)
-		if err == nil && (!status.Enabled || status.SavedIndex < status.DueIndex) {
-			err = fmt.Errorf("the status is %+v", status)
-		}
-		return err
-	})
-	s.logf("the change is in the bucket after %v", time.Since(began).Round(time.Millisecond))
-}
-
-// loseMajority kills tasks at once, and checks the recovery and its report.
-func (s *system) loseMajority(from string, tasks ...*taskrun.Task) {
-	s.t.Helper()
-	began := time.Now()
-	s.writes.allowLoss(began.Add(-lossBound), time.Time{})
 	kill(tasks...)
 	killed := time.Now()
-	s.writes.allowLoss(began.Add(-lossBound), killed)
+	s.AWS.SetFault("s3", awslocal.Fault{})
 	s.awaitWrite(recoveryTime)
 	s.logf("writes work %.0f s after %d tasks were killed", time.Since(killed).Seconds(), len(tasks))
 	s.settle()
 
-	report := s.recovery()
-	if report == nil || report.From != from || report.MissingSince.Before(began.Add(-lossBound)) || report.MissingSince.After(killed) {
-		s.t.Fatalf("the report of the recovery is %+v, want one from the %s, with a time within %v before %v", report, from, lossBound, killed)
+	if report := s.recovery(); report == nil || !report.Complete {
+		s.t.Fatalf("the report of the recovery is %+v, want a complete one", report)
 	}
-	s.expectStored(s.writes.matching(func(w write) bool { return w.acknowledged.Before(report.MissingSince) }))
-	all := s.writes.matching(func(write) bool { return true })
-	s.logf("%d writes are lost; the report says that those of the last %.0f s may be",
-		len(s.missing(s.client, api.QueryOptions{RequireConsistent: true}, all)), killed.Sub(report.MissingSince).Seconds())
 	s.Await("the metric of the alarm", 0, func() error {
 		prints := func(t *taskrun.Task) bool { return strings.Contains(t.Log(controlplane.Container), `"Recovered":1`) }
 		if !slices.ContainsFunc(s.Tasks(), prints) {

@@ -11,10 +11,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -23,17 +21,9 @@ func TestOldServers_Deployment(t *testing.T) {
 	tier.In(t, "release:mixed-releases")
 	const (
 		oldRelease = "d40a413" // 0.5.0
-		oldImage   = "old"
 		remedy     = "upgrade all servers to 0.7.0 first, or stop all older servers"
 	)
-	old, err := programs.Release("lictor", oldRelease)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	s := newSystemIn(t, controlplane.Options{Images: map[string]taskrun.Image{oldImage: {Path: []string{dir}}}})
-	s.must(controlplane.LinkPrograms(dir, old))
-	s.Definition.ContainerDefinitions[0].Image = new(oldImage)
+	s := newReleasedSystem(t, oldRelease)
 	s.Create(3)
 	s.Await("the secrets", 0, func() (err error) {
 		s.client, err = s.Client(nil)
@@ -59,5 +49,5 @@ func TestOldServers_Deployment(t *testing.T) {
 	s.Scale(3)
 	s.settle()
 	s.expectNoRecovery()
-	s.logf("%d acknowledged writes are stored", len(s.writes.durable()))
+	s.logf("%d acknowledged writes are stored", len(s.writes.list()))
 }

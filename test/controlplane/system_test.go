@@ -107,9 +107,20 @@ func (s *system) hold(d time.Duration) {
 	}
 }
 
-// settle waits until, without an operator, exactly the service's tasks are healthy voters and accept writes. Then it checks that
-// no write is lost, and ends a test that has failed.
+// settle waits until, without an operator, the service's tasks are the voters and accept writes. Then it checks that no write is
+// lost, and ends a test that has failed.
 func (s *system) settle() {
+	s.t.Helper()
+	s.awaitVoters()
+	s.awaitWrite(0)
+	s.expectStored(s.writes.list())
+	if s.t.Failed() {
+		s.t.FailNow()
+	}
+}
+
+// awaitVoters waits until exactly the service's tasks are healthy voters.
+func (s *system) awaitVoters() {
 	s.t.Helper()
 	s.AwaitSteady()
 	s.Await("the tasks to be the voters", 0, func() error {
@@ -129,15 +140,15 @@ func (s *system) settle() {
 		}
 		return nil
 	})
-	s.awaitWrite(0)
-	s.expectStored(s.writes.durable())
-	if s.t.Failed() {
-		s.t.FailNow()
-	}
+}
+
+type report struct {
+	recovery.Record
+	Complete bool
 }
 
 // recovery returns the stored report of the last recovery, nil if there was none.
-func (s *system) recovery() (record *recovery.Record) {
+func (s *system) recovery() (record *report) {
 	s.t.Helper()
 	s.Await("the report of a recovery", 0, func() error {
 		pair, _, err := s.client.KV().Get(recovery.Key, &api.QueryOptions{RequireConsistent: true})
@@ -147,6 +158,20 @@ func (s *system) recovery() (record *recovery.Record) {
 		return json.Unmarshal(pair.Value, &record)
 	})
 	return record
+}
+
+// takeRecovery returns the report of a recovery, and deletes it as an operator does.
+func (s *system) takeRecovery() report {
+	s.t.Helper()
+	record := s.recovery()
+	if record == nil {
+		s.t.Fatal("no recovery is reported")
+	}
+	s.Await("the deletion of the report", 0, func() error {
+		_, err := s.client.KV().Delete(recovery.Key, nil)
+		return err
+	})
+	return *record
 }
 
 func (s *system) expectNoRecovery() {
@@ -169,15 +194,26 @@ func kill(tasks ...*taskrun.Task) {
 	}
 }
 
+// crashAll kills all tasks of a service, which starts no new ones until it is scaled out.
+func crashAll(s *controlplane.Service) {
+	tasks := s.Tasks()
+	for _, task := range tasks { // so that none handles the SIGTERM
+		task.SetPaused(true)
+	}
+	s.Scale(0)
+	kill(tasks...)
+	s.AwaitSteady()
+}
+
 // finish checks that the running tasks follow the catalog of today's servers, and that the module's policy was enough.
 func (s *system) finish() {
 	s.t.Helper()
 	s.replaceAPI()
 	s.stopLoad()
-	durable := s.writes.durable()
-	s.expectStored(durable)
+	written := s.writes.list()
+	s.expectStored(written)
 	if denied := s.AWS.Denied(awslocal.DemoAccount); len(denied) > 0 {
 		s.t.Errorf("IAM has denied %q", denied)
 	}
-	s.logf("%d acknowledged writes are stored", len(durable))
+	s.logf("%d acknowledged writes are stored", len(written))
 }

@@ -30,14 +30,11 @@ func (w write) String() string {
 	return fmt.Sprintf("%s (acknowledged at %s through %s)", w.key, w.acknowledged.Format("15:04:05.000"), w.through)
 }
 
-// writes is the clients' own list of acknowledged writes, and the oracle of all tests.
+// writes is the clients' own list of acknowledged writes. None may ever be lost.
 type writes struct {
 	mu   sync.Mutex
 	sent int
 	all  []write // in the order of acknowledgement
-
-	// Writes that were under way between these times may be lost. A zero lossUntil is the future.
-	lossFrom, lossUntil time.Time
 }
 
 func (w *writes) nextKey() string {
@@ -53,12 +50,6 @@ func (w *writes) add(key, through string, sent time.Time) {
 	w.all = append(w.all, write{key, through, sent, time.Now()})
 }
 
-func (w *writes) allowLoss(from, until time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.lossFrom, w.lossUntil = from, until
-}
-
 // matching returns the writes for which match is true.
 func (w *writes) matching(match func(write) bool) []write {
 	w.mu.Lock()
@@ -66,23 +57,15 @@ func (w *writes) matching(match func(write) bool) []write {
 	return slices.DeleteFunc(slices.Clone(w.all), func(one write) bool { return !match(one) })
 }
 
-// isDurable reports whether a write must never be lost. The caller holds w.mu.
-func (w *writes) isDurable(one write) bool {
-	return w.lossFrom.IsZero() || one.acknowledged.Before(w.lossFrom) || !w.lossUntil.IsZero() && one.sent.After(w.lossUntil)
-}
+func (w *writes) list() []write { return w.matching(func(write) bool { return true }) }
 
-func (w *writes) durable() []write { return w.matching(w.isDurable) }
-
-// latest returns the last durable write.
 func (w *writes) latest() (write, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, one := range slices.Backward(w.all) {
-		if w.isDurable(one) {
-			return one, true
-		}
+	if len(w.all) == 0 {
+		return write{}, false
 	}
-	return write{}, false
+	return w.all[len(w.all)-1], true
 }
 
 // write writes new keys until ctx ends. Before each it reads the last write of any client, which only the one cluster can have.
@@ -122,7 +105,7 @@ func (s *system) readLatest(ctx context.Context, client *api.Client) error {
 	if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusForbidden {
 		return fmt.Errorf("%w the management token: %w", errMissing, err)
 	}
-	if err == nil && pair == nil && slices.Contains(s.writes.durable(), last) { // a majority may have been killed meanwhile
+	if err == nil && pair == nil {
 		return fmt.Errorf("%w %v", errMissing, last)
 	}
 	return err
