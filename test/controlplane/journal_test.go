@@ -44,7 +44,7 @@ func (s *idle) putInJournal(key string) map[string]*awslocal.Object {
 }
 
 // report returns that of the last recovery.
-func (s *idle) report() (record report) {
+func (s *idle) report() (record recovery.Record) {
 	s.t.Helper()
 	pair := s.get(recovery.Key)
 	if pair == nil {

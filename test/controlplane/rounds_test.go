@@ -131,7 +131,7 @@ func (t *tally) report(test *testing.T, rounds int) {
 		minimums["restores that were interrupted"] = 2
 		minimums["writes undone by a restore"] = 20
 		minimums["recoveries from the "+recovery.FromSurvivor] = 5
-		minimums["recoveries from the journal"] = 25
+		minimums["recoveries from the "+recovery.FromJournal] = 25
 	}
 	for what, minimum := range minimums {
 		if t.counts[what] < minimum && !test.Failed() {

@@ -182,10 +182,7 @@ func (s s3Outage) expectApplied() {
 func (s s3Outage) awaitSaved() {
 	s.t.Helper()
 	harness.Await(s.t, "the bucket has all writes", func() error {
-		var status struct {
-			recovery.Backup
-			Error string
-		}
+		var status recovery.Backup
 		_, err := s.API.Raw().Query(recovery.BackupPath, &status, nil)
 		if err == nil && (status.SavedIndex == 0 || status.SavedIndex < status.DueIndex || status.Error != "") {
 			return fmt.Errorf("the status is %+v", status)

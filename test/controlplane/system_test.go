@@ -142,13 +142,8 @@ func (s *system) awaitVoters() {
 	})
 }
 
-type report struct {
-	recovery.Record
-	Complete bool
-}
-
 // recovery returns the stored report of the last recovery, nil if there was none.
-func (s *system) recovery() (record *report) {
+func (s *system) recovery() (record *recovery.Record) {
 	s.t.Helper()
 	s.Await("the report of a recovery", 0, func() error {
 		pair, _, err := s.client.KV().Get(recovery.Key, &api.QueryOptions{RequireConsistent: true})
@@ -161,7 +156,7 @@ func (s *system) recovery() (record *report) {
 }
 
 // takeRecovery returns the report of a recovery, and deletes it as an operator does.
-func (s *system) takeRecovery() report {
+func (s *system) takeRecovery() recovery.Record {
 	s.t.Helper()
 	record := s.recovery()
 	if record == nil {
