@@ -3,14 +3,19 @@
 package controlplane
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -52,38 +57,44 @@ type contender struct {
 	rand    *rand.Rand
 }
 
-func (w *writers) startLocks(seed uint64) *locks {
-	l := &locks{writers: w}
+// newLocks registers the node of the sessions.
+func (w *writers) newLocks() *locks {
 	w.Await("the contenders' node", 0, func() error {
 		_, err := w.client.Catalog().Register(&api.CatalogRegistration{
 			Node: lockNode, Address: "127.0.0.1", Check: &api.AgentCheck{CheckID: lockCheck, Name: lockCheck, Status: api.HealthPassing},
 		}, nil)
 		return err
 	})
-	session := func(name string) *api.SessionEntry {
-		return &api.SessionEntry{Name: name, Node: lockNode, NodeChecks: []string{lockCheck}, LockDelay: time.Millisecond}
-	}
+	return &locks{writers: w}
+}
 
+func lastingSession(name string) *api.SessionEntry {
+	return &api.SessionEntry{Name: name, Node: lockNode, NodeChecks: []string{lockCheck}, LockDelay: time.Millisecond}
+}
+
+func (l *locks) createSession(name string) (id string) {
+	l.Await("a session", 0, func() (err error) {
+		id, _, err = l.client.Session().Create(lastingSession(name), nil)
+		return err
+	})
+	return id
+}
+
+func (l *locks) startContenders(seed uint64) {
 	contenders := 0
 	start := func(name string, options api.LockOptions) {
 		options.MonitorRetries, options.MonitorRetryTime = 300, time.Second
 		options.LockTryOnce, options.LockWaitTime = true, 3*time.Second
 		contenders++
-		c := &contender{locks: l, name: name, options: options, client: w.newClient(), rand: rand.New(rand.NewPCG(seed, uint64(contenders)))}
-		w.clients.Go(c.run)
+		c := &contender{locks: l, name: name, options: options, client: l.newClient(), rand: rand.New(rand.NewPCG(seed, uint64(contenders)))}
+		l.clients.Go(c.run)
 	}
 	for i := range 2 {
 		fixed, own := fmt.Sprint("fixed-session-", i), fmt.Sprint("own-session-", i)
-		var id string
-		w.Await("a session", 0, func() (err error) {
-			id, _, err = w.client.Session().Create(session(fixed), nil)
-			return err
-		})
-		start(fixed, api.LockOptions{Key: strictLock, Session: id})
-		start(own, api.LockOptions{Key: strictLock, SessionOpts: session(own), SessionTTL: "1h"})
+		start(fixed, api.LockOptions{Key: strictLock, Session: l.createSession(fixed)})
+		start(own, api.LockOptions{Key: strictLock, SessionOpts: lastingSession(own), SessionTTL: "1h"})
 		start(fmt.Sprint("default-session-", i), api.LockOptions{Key: defaultLock})
 	}
-	return l
 }
 
 func (c *contender) run() {
@@ -221,4 +232,52 @@ func (l *locks) awaitTenure() {
 		}
 		return nil
 	})
+}
+
+// The leader that has committed an acquisition loses its leadership while it waits for S3, so it cannot release the lock again.
+// Lock then finds its session in the key, and must not take that for a lock that a recovery keeps.
+func TestLock_UnsavedWhenLeaderChanges(t *testing.T) {
+	tier.In(t, "release:servers")
+	s := newSystem(t)
+	s.Create(3)
+	w := s.newWriters()
+	s.awaitVoters()
+	l := w.newLocks()
+	first, second := l.fixedLock("first"), l.fixedLock("second")
+
+	s.AWS.SetFault("s3", unavailable)
+	var attempt sync.WaitGroup
+	var held <-chan struct{}
+	attempt.Go(func() { held, _ = first.Lock(nil) })
+	s.Await("the acquisition on a server", 0, func() error {
+		pair, _, err := s.client.KV().Get(strictLock, &api.QueryOptions{AllowStale: true})
+		if err == nil && pair == nil {
+			return errors.New("the key does not exist")
+		}
+		return err
+	})
+	_, err := s.client.Operator().RaftLeaderTransfer("", nil)
+	s.must(err)
+	attempt.Wait()
+	if held == nil {
+		held, err = first.Lock(nil)
+		s.logf("the second call of Lock has the error %v", err)
+	}
+
+	kill(s.Tasks()...)
+	s.AWS.SetFault("s3", awslocal.Fault{})
+	s.awaitVoters()
+	alsoHeld, err := second.Lock(nil)
+	s.must(err)
+	if held != nil && alsoHeld != nil {
+		t.Error("SAFETY: the lock has two holders")
+	}
+}
+
+func (l *locks) fixedLock(name string) *api.Lock {
+	lock, err := l.newClient().LockOpts(&api.LockOptions{
+		Key: strictLock, Session: l.createSession(name), LockTryOnce: true, LockWaitTime: time.Second,
+	})
+	l.must(err)
+	return lock
 }

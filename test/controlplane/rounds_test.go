@@ -190,7 +190,9 @@ func startCrashes(s *system, r *rand.Rand, counts *tally) *crashes {
 	w.calm.Store(true)
 	s.impose(usualS3, r.Uint64())
 	s.awaitVoters()
-	return &crashes{locks: w.startLocks(r.Uint64()), rand: r, tally: counts}
+	l := w.newLocks()
+	l.startContenders(r.Uint64())
+	return &crashes{locks: l, rand: r, tally: counts}
 }
 
 // play ends the test after a round that has failed.

@@ -45,10 +45,16 @@ type writers struct {
 	calm     atomic.Bool  // the clients pause longer, which saves CPU time between the moments that matter
 }
 
-// startWriters starts a writer of each kind, and gives the system a client that does not wait for Cloud Map.
-func (s *system) startWriters(seed uint64) *writers {
+// newWriters gives the system a client that does not wait for Cloud Map.
+func (s *system) newWriters() *writers {
 	w := &writers{system: s, ledger: ledger{objects: map[string][]*change{}}}
 	s.client = w.newClient()
+	return w
+}
+
+// startWriters starts a writer of each kind.
+func (s *system) startWriters(seed uint64) *writers {
+	w := s.newWriters()
 	for i, kind := range slices.Sorted(maps.Keys(writerKinds)) {
 		one := &writer{writers: w, client: w.newClient(), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		s.clients.Go(func() {
