@@ -234,8 +234,8 @@ func (l *locks) awaitTenure() {
 	})
 }
 
-// The leader that has committed an acquisition loses its leadership while it waits for S3, so it cannot release the lock again.
-// Lock then finds its session in the key, and must not take that for a lock that a recovery keeps.
+// The leader that has committed an acquisition loses its leadership while it waits for S3. The lock still has to be released:
+// otherwise the next call of Lock finds its session in the key, and succeeds.
 func TestLock_UnsavedWhenLeaderChanges(t *testing.T) {
 	tier.In(t, "release:servers")
 	s := newSystem(t)

@@ -16,13 +16,12 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
-
-const notSavedText = "the write is in force, but not yet safe"
 
 // movedRoute sends the calls of api to green, and then denies the calls of api and of stock.
 var movedRoute = map[string]string{
@@ -80,7 +79,9 @@ func TestS3Outage_MeshKeepsWorking(t *testing.T) {
 	s.expectLockRefused(session)
 	time.Sleep(time.Until(began.Add(duration)))
 	s.redeploy("green")
-	if alarms := s.Alarms(); !slices.Equal(alarms, []string{"lictor-writes-fail"}) {
+	// The denied calls and the unsaved writes are lasting errors too.
+	alarms := slices.DeleteFunc(s.Alarms(), func(name string) bool { return strings.HasSuffix(name, "lasting-error") })
+	if !slices.Equal(alarms, []string{"lictor-writes-fail"}) {
 		t.Errorf("the alarms %q have fired, want only lictor-writes-fail", alarms)
 	}
 
@@ -143,7 +144,7 @@ func (s s3Outage) expectLockRefused(session string) {
 	s.t.Helper()
 	acquired, _, err := s.API.KV().Acquire(&api.KVPair{Key: "lock", Session: session}, nil)
 	status, _ := errors.AsType[api.StatusError](err)
-	if status.Code != http.StatusServiceUnavailable || strings.Contains(status.Body, notSavedText) {
+	if status.Code != http.StatusServiceUnavailable || strings.Contains(status.Body, apiclient.UnsavedText) {
 		s.t.Errorf("SAFETY: Acquire() = %t, %v; want a refusal with status 503", acquired, err)
 	}
 	pair, _, err := s.API.KV().Get("lock", nil)
@@ -165,7 +166,7 @@ func (s s3Outage) applyDenial() {
 	result := laptop.Run("lictor apply -yes mesh")
 	s.t.Logf("after %v, lictor apply has ended with %v", since(began), result)
 	finished := strings.Contains(result.Stdout, "Step 3 of 3 (revoke)")
-	if result.Exit != 1 || !finished || !strings.Contains(result.Stderr, "not yet safe") {
+	if result.Exit != 1 || !finished || !strings.Contains(result.Stderr, apiclient.UnsavedText) {
 		s.t.Error("lictor apply has to finish its three steps, and then to fail because they are not yet safe")
 	}
 	s.expectApplied()
