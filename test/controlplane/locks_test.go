@@ -128,7 +128,7 @@ func (c *contender) work(requested time.Time, lost <-chan struct{}) {
 	if c.options.Key == strictLock {
 		lost = nil
 	}
-	c.pause(c.rand)
+	c.hold(upTo(c.rand, time.Second))
 	for !c.mayRelease(lost) {
 		c.hold(100 * time.Millisecond)
 	}

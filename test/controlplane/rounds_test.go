@@ -239,10 +239,13 @@ func (c *crashes) addCounts() {
 	c.tally.add("responses NOT_SAVED", int(c.notSaved.Load()))
 }
 
-// beginFaults imposes the round's condition of S3, and lets the clients work in it for a random time.
+// beginFaults imposes the round's condition of S3, and lets the clients work in it for a random time. Whoever gets a lock towards the
+// end keeps it through the recovery.
 func (c *crashes) beginFaults() {
 	c.impose(c.round.s3, c.rand.Uint64())
-	c.hold(upTo(c.rand, 9*time.Second))
+	c.hold(upTo(c.rand, 6*time.Second))
+	c.keep.Store(true)
+	c.hold(upTo(c.rand, 3*time.Second))
 }
 
 // killMajority kills the tasks in random order, but for the round's survivors. It prefers to spare a given task.
@@ -252,7 +255,6 @@ func (c *crashes) killMajority(spared *taskrun.Task) {
 	if i := slices.Index(tasks, spared); i >= 0 {
 		tasks[0], tasks[i] = tasks[i], tasks[0]
 	}
-	c.keep.Store(true)
 	c.killedAt = time.Now()
 	kill(tasks[min(c.round.survivors, len(tasks)):]...)
 	c.logf("killed")
