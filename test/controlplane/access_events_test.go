@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/test/support/controlplane"
 )
@@ -28,7 +29,7 @@ func (a *access) command(script string) {
 func (a *access) retry(script string) (result error) {
 	repeated := false
 	a.Await("servers that complete a command", 0, func() error {
-		err := a.admin.try(script)
+		err := a.ignoreUnsaved(a.admin.try(script))
 		if err != nil && strings.Contains(err.Error(), "Unexpected response code: 50") {
 			a.logf("repeating %v", err)
 			repeated = true
@@ -93,9 +94,10 @@ func (a *access) toggleGuests() {
 // replaceToken creates a static token, and then deletes the earlier ones.
 func (a *access) replaceToken() {
 	var token *api.ACLToken
-	a.Await("a static token", 0, func() (err error) {
-		token, _, err = a.client.ACL().TokenCreate(&api.ACLToken{Roles: []*api.ACLLink{{Name: "lictor-viewer"}}}, nil)
-		return err
+	a.Await("a static token", 0, func() error {
+		token = &api.ACLToken{AccessorID: uuid.New(), SecretID: uuid.New(), Roles: []*api.ACLLink{{Name: "lictor-viewer"}}}
+		_, _, err := a.client.ACL().TokenCreate(token, nil)
+		return a.ignoreUnsaved(err)
 	})
 	a.addToken(token.AccessorID, token.SecretID)
 	for _, accessor := range a.static {
@@ -130,7 +132,7 @@ func (a *access) logInAgain(task *taskrun.Task) {
 			for _, t := range tokens {
 				if strings.Contains(t.Description, task.ID) || t.Description == "token created via login" { // the second kind is of probes
 					_, failed := a.client.ACL().TokenDelete(t.AccessorID, nil)
-					err = errors.Join(err, failed)
+					err = errors.Join(err, a.ignoreUnsaved(failed))
 				}
 			}
 			return err
@@ -240,7 +242,7 @@ func (a *access) killLeader() {
 }
 
 func (a *access) awaitServers() {
-	a.Await("a write of the admin", 0, func() error { return a.admin.try("consul kv put written") })
+	a.Await("a write of the admin", 0, func() error { return a.ignoreUnsaved(a.admin.try("consul kv put written")) })
 	a.awaitProxies()
 	a.awaitProbes()
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/realenvoy"
@@ -32,6 +33,7 @@ type access struct {
 	probes    []*probe
 	checked   atomic.Int64 // results that were compared with the model
 	restoring atomic.Bool
+	withoutS3 bool
 
 	tasks  map[string]*taskrun.Task // the newest of each service
 	leaves map[string][]string      // serial numbers of the copied certificates, by service
@@ -57,9 +59,9 @@ var (
 		{name: "a static token is replaced", run: (*access).replaceToken},
 		{name: "IAM denies or allows a task role", run: (*access).toggleBatch, needs: "iam sts"},
 		{name: "a task logs in again", run: func(a *access) { a.logInAgain(a.tasks[a.pick(callers)]) }, needs: "sts"},
-		{name: "a task is revoked", run: (*access).revokeTask, needs: "sts s3 ecs secretsmanager"},
-		{name: "a service is revoked", run: (*access).revokeService, needs: "s3"},
-		{name: "a person is revoked", run: (*access).revokePerson, needs: "s3"},
+		{name: "a task is revoked", run: (*access).revokeTask, needs: "sts ecs secretsmanager"},
+		{name: "a service is revoked", run: (*access).revokeService},
+		{name: "a person is revoked", run: (*access).revokePerson},
 		{name: "the root is rotated", run: (*access).rotate, needs: "kms"},
 		{name: "the leader is killed", run: (*access).killLeader, needs: "secretsmanager"},
 	}
@@ -103,6 +105,10 @@ func TestAccess_AgainstModel(t *testing.T) {
 			a.setAway(e.away)
 			e.run(a)
 			a.setAway(nil)
+			a.Await("a write that is saved", 0, func() error { // the servers need a moment to notice that S3 is back
+				_, err := a.client.KV().Put(&api.KVPair{Key: "written"}, nil)
+				return err
+			})
 		}
 	}
 	a.logf("the proxies still follow the servers")
@@ -166,8 +172,16 @@ func startAccess(t *testing.T) *access {
 func (a *access) setEntry(entry api.ConfigEntry) {
 	a.Await(entry.GetKind(), 0, func() error {
 		_, _, err := a.client.ConfigEntries().Set(entry, nil)
-		return err
+		return a.ignoreUnsaved(err)
 	})
+}
+
+// ignoreUnsaved accepts a write that is in force but not yet safe, while S3 is away.
+func (a *access) ignoreUnsaved(err error) error {
+	if err != nil && a.withoutS3 && strings.Contains(err.Error(), apiclient.UnsavedText) {
+		return nil
+	}
+	return err
 }
 
 func (a *access) pick(names []string) string { return names[a.rand.IntN(len(names))] }
@@ -175,6 +189,7 @@ func (a *access) pick(names []string) string { return names[a.rand.IntN(len(name
 // setAway fails all requests to some AWS services, and no others.
 func (a *access) setAway(services []string) {
 	a.exempt["sts"] = slices.Contains(services, "sts")
+	a.withoutS3 = slices.Contains(services, "s3")
 	fault := []awslocal.Fault{unavailable, {Cut: true}}[a.rand.IntN(2)]
 	a.change(func() error {
 		a.SetFault(func(service, _ string) awslocal.Fault {

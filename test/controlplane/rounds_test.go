@@ -26,7 +26,7 @@ type moment struct {
 	run  func(*crashes)
 }
 
-// The moments, the quickest first.
+// The short form of the test has only the first two moments and conditions.
 var moments = []moment{
 	{"at a random moment", (*crashes).killAtRandom},
 	{"during a restore", (*crashes).killDuringRestore},
@@ -88,7 +88,7 @@ type round struct {
 func (r round) victims() string { return []string{"all killed", "all but one killed"}[r.survivors] }
 
 // dealRounds returns rounds in random order. No combination returns before all others have had their turn.
-func dealRounds(r *rand.Rand, moments []moment, count int) (rounds []round) {
+func dealRounds(r *rand.Rand, count int) (rounds []round) {
 	var deck []round
 	for _, m := range moments {
 		for _, c := range s3Conditions {
@@ -148,9 +148,10 @@ func TestLostMajority_Rounds(t *testing.T) {
 	seed := tier.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	// Each cluster has its own interval of snapshots, in seconds; 0 is the default.
-	intervals, rounds := []int{0}, dealRounds(r, moments[:2], 2)
+	intervals := []int{0}
+	rounds := []round{{moment: moments[0], s3: s3Conditions[0]}, {moment: moments[1], s3: s3Conditions[1], survivors: 1}}
 	if tier.Release.Enabled() {
-		intervals, rounds = []int{0, 3, 10, 3600, 0}, dealRounds(r, moments, 100)
+		intervals, rounds = []int{0, 3, 10, 3600, 0}, dealRounds(r, 100)
 	}
 	counts := &tally{counts: map[string]int{}}
 	t.Cleanup(func() { counts.report(t, len(rounds)) })
