@@ -79,8 +79,12 @@ func TestRemoval_BucketGuardsData(t *testing.T) {
 	p := controlPlane(t)
 	p.want(false, bucket, "force_destroy")
 
+	dependsOn := p.body(bucket).Attributes["depends_on"]
+	if dependsOn == nil {
+		t.Fatal("the bucket has no depends_on")
+	}
 	var guarded []string
-	for _, v := range p.body(bucket).Attributes["depends_on"].Expr.Variables() {
+	for _, v := range dependsOn.Expr.Variables() {
 		guarded = append(guarded, v.RootName()+"."+v[1].(hcl.TraverseAttr).Name)
 	}
 	withData := []string{"aws_kms_key", "aws_secretsmanager_secret", "aws_cloudwatch_log_group"}

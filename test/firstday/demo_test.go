@@ -39,6 +39,12 @@ func TestDemo(t *testing.T) {
 	a.run("the servers get the guide's settings", "terraform apply")
 	a.awaitOutput("lictor connect consul kv get owner", "shop")
 
+	a.write("platform/lictor.tf", `provider "aws" {}`)
+	a.deleteServers("terraform apply")
+	a.writePlatform(a.readPage("start/aws.md"))
+	a.run("the servers' block is back", "terraform apply")
+	a.awaitOutput("lictor connect consul kv get owner", "shop")
+
 	a.deleteServersAndData(a.readPage("operate/runbooks.md").block("terraform destroy"), "terraform destroy")
 	a.expectAsBefore(before)
 }

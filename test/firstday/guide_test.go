@@ -119,14 +119,21 @@ func (a *account) expectUpgradeByPin(guide page) {
 	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
 }
 
-// deleteServersAndData runs a script that has to fail at the bucket, then the runbook's step, and then the command that has failed.
-func (a *account) deleteServersAndData(script, command string) {
+// deleteServers runs a script that has to fail at the bucket, and returns the bucket's name.
+func (a *account) deleteServers(script string) string {
 	a.t.Helper()
 	// The servers write to the local AWS, but Terraform deletes the bucket in moto.
 	bucket := strings.TrimSpace(a.run("reading the bucket's name", "terraform output -raw backup_bucket"))
 	a.run("the bucket gets an object", "aws s3api put-object --key cluster.json --bucket "+bucket)
 
 	a.expectRefusal(script, "BucketNotEmpty")
+	return bucket
+}
+
+// deleteServersAndData follows the script with the runbook's step, and then repeats the command that has failed.
+func (a *account) deleteServersAndData(script, command string) {
+	a.t.Helper()
+	bucket := a.deleteServers(script)
 	a.run("the bucket is emptied", "BUCKET="+bucket+"\n"+a.readPage("operate/runbooks.md").block("list-object-versions"))
 	a.run("the data is deleted", command)
 }
