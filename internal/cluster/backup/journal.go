@@ -68,6 +68,8 @@ type Journal struct {
 	// journaled is the index after which the next segment begins. It stays behind saved after a snapshot, so that the journal also
 	// continues the snapshots before that one.
 	journaled uint64
+	// sent is the highest index of any segment that may have arrived.
+	sent uint64
 	// due is the index up to which entries must be uploaded without delay.
 	due uint64
 	// progressAt is when saved last increased, or when due last rose above it.

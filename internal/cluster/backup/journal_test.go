@@ -119,13 +119,16 @@ func TestJournal_WritesShareUploads(t *testing.T) {
 
 func TestJournal_RoutineWritesRideAlong(t *testing.T) {
 	withServer(t, raftnode.Config{}, func(t *testing.T, b *testBucket, s *server) {
-		before := b.uploads.Load()
+		before, listings := b.uploads.Load(), b.listings.Load()
 		for i := range 600 {
 			s.propose(setKey(fmt.Sprint("report/", i)))
 			pass(time.Second)
 		}
 		if uploads := b.uploads.Load() - before; uploads != 20 || len(b.keys(journalPrefix)) > 0 {
 			t.Errorf("%d uploads in ten minutes, and the journal %q; want only 20 snapshots", uploads, b.keys(journalPrefix))
+		}
+		if listings = b.listings.Load() - listings; listings > 20+keptBases {
+			t.Errorf("%d listings in ten minutes, want one for each snapshot", listings)
 		}
 
 		s.propose(fsm.PeopleMerge{Records: []people.Record{{Name: "ada", Snapshots: []time.Time{time.Now().UTC()}}}})
@@ -304,6 +307,21 @@ func TestJournal_CheckAndSet(t *testing.T) {
 		}
 		if data := s.expectSaved(b); data.Segments < 5 {
 			t.Errorf("Load() = %+v, want a segment for each write", data)
+		}
+	})
+}
+
+func TestPrune_JournalOfEarlierLeader(t *testing.T) {
+	withServer(t, raftnode.Config{}, func(t *testing.T, b *testBucket, s *server) {
+		s.writeKeys("key/", 3)
+		s.kill()
+		s.startJournal(b, 1)
+		for range keptBases + 1 {
+			s.propose(setKey("report"))
+			pass(s.SnapshotInterval)
+		}
+		if left := b.keys(journalPrefix); len(left) > 0 {
+			t.Errorf("%q remain under a leader without uploads of its own", left)
 		}
 	})
 }

@@ -50,10 +50,16 @@ func (j *Journal) prune(ctx context.Context, pruned Position) (Position, error) 
 		pruned = Position{}
 	}
 
-	segments, err := j.Bucket.segments(ctx, pruned)
-	if err != nil {
-		return pruned, err
+	j.mu.Lock()
+	isIdle := pruned != Position{} && j.sent <= pruned.Index
+	j.mu.Unlock()
+	var segments []segmentName
+	if !isIdle { // a listing costs as much as an upload
+		if segments, err = j.Bucket.segments(ctx, pruned); err != nil {
+			return pruned, err
+		}
 	}
+
 	var keys []string
 	for _, s := range segments {
 		base, hasBase := oldest[s.Epoch]

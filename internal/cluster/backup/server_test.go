@@ -67,6 +67,7 @@ type testBucket struct {
 	aws       *awslocal.Server
 	uploads   atomic.Int64
 	downloads atomic.Int64
+	listings  atomic.Int64
 	fault     atomic.Pointer[func(action string) awslocal.Fault]
 }
 
@@ -78,6 +79,8 @@ func newTestBucket(t testing.TB) *testBucket {
 		switch action {
 		case "PutObject":
 			b.uploads.Add(1)
+		case "ListObjectsV2":
+			b.listings.Add(1)
 		case "GetObject":
 			b.downloads.Add(1)
 		}

@@ -27,6 +27,7 @@ func (j *Journal) Lead(ctx context.Context) {
 	j.update(func() {
 		j.leads, j.hasUploaded, j.failure = true, false, nil
 		j.due, j.progressAt = max(j.due, committed), time.Now()
+		j.sent = max(j.sent, committed) // by earlier leaders
 		j.needsSnapshot = j.saved == 0
 		j.snapshotAt = time.Now() // until the bucket has been listed
 	})

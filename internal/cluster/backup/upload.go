@@ -102,6 +102,7 @@ func (j *Journal) startUpload(ctx context.Context, u *uploads, running *sync.Wai
 			this := &upload{began: time.Now(), last: logs[len(logs)-1].Index, isPartial: isPartial}
 			u.running++
 			u.newest = this
+			j.sent = max(j.sent, this.last)
 			running.Go(func() {
 				err := j.putSegment(ctx, logs)
 				if ctx.Err() == nil {
