@@ -162,48 +162,60 @@ func BenchmarkJournal_Writes(b *testing.B) {
 	}
 }
 
-// BenchmarkJournal_Tasks compares the servers with those of the last release, side by side: the start of a task, and the requests to
-// S3 of a mesh without writes and of a deployment. It needs a quiet machine.
-func BenchmarkJournal_Tasks(b *testing.B) {
-	const starts = 15
-	released, current := newMeasured(b, "last release", programs.LastRelease), newMeasured(b, "this tree", "")
-	both := []*measured{released, current}
+// newComparison returns servers of the last release, and of this tree.
+func newComparison(b *testing.B) []*measured {
+	return []*measured{newMeasured(b, "last release", programs.LastRelease), newMeasured(b, "this tree", "")}
+}
+
+// BenchmarkJournal_Mesh counts the requests to S3 of a mesh without writes and of a deployment, beside those of the last release.
+func BenchmarkJournal_Mesh(b *testing.B) {
+	both := newComparison(b)
 	for _, m := range both {
 		m.Start(b, harness.ServiceSpec{Name: "api", Port: 8080, Tasks: 3},
 			harness.ServiceSpec{Name: "web", Calls: []workload.Load{{To: "api", Rate: 1}}})
 	}
-	time.Sleep(time.Minute)                                                               // for the uploads that the starts have caused
+	time.Sleep(time.Minute) // for the uploads that the starts have caused
+
 	reportRequests("four running tasks", func() { time.Sleep(3 * time.Minute) }, both...) // The sleep is the period that is measured.
 	for _, m := range both {
 		reportRequests("a deployment of three tasks", func() { redeploy(b, m.Service("api")) }, m)
 	}
-
-	times := map[*measured][]time.Duration{}
-	for range starts {
-		for _, m := range both {
-			times[m] = append(times[m], m.timeStart(b))
-		}
-	}
-	for _, m := range both {
-		fmt.Printf("a task's start, %s: %s\n", m.name, describeTimes(times[m]))
-	}
-	b.ReportMetric(float64(percentile(times[current], 50))/float64(percentile(times[released], 50)), "start/last-release")
 }
 
-// timeStart returns the time from RunTask until the task's proxy passes in the catalog. ECS's health checks have a fixed interval,
-// which would hide a difference.
-func (m *measured) timeStart(b *testing.B) time.Duration {
-	definition := m.Register(b, harness.ServiceSpec{Name: "job", Port: 8080})
-	began := time.Now()
-	task := m.Run(b, definition)
-	defer task.AwaitStopped(b)
-	defer task.Stop("measured")
+// BenchmarkJournal_TaskStart compares the time from RunTask until a task's proxy is registered, and until it passes, with the last
+// release. The second includes a wait for ECS's health check, which hides small differences. It needs a quiet machine.
+func BenchmarkJournal_TaskStart(b *testing.B) {
+	const starts = 15
+	both := newComparison(b)
+	var registered, passing [2][]time.Duration
+	for range starts {
+		for i, m := range both {
+			definition := m.Register(b, harness.ServiceSpec{Name: "job", Port: 8080})
+			began := time.Now()
+			task := m.Run(b, definition)
+			m.awaitProxy(b, task, false)
+			registered[i] = append(registered[i], time.Since(began))
+			m.awaitProxy(b, task, true)
+			passing[i] = append(passing[i], time.Since(began))
+			task.Stop("measured")
+			task.AwaitStopped(b)
+		}
+	}
 
+	for state, times := range map[string][2][]time.Duration{"registered": registered, "passing": passing} {
+		for i, m := range both {
+			fmt.Printf("%s, %s: %s\n", state, m.name, describeTimes(times[i]))
+		}
+		b.ReportMetric(float64(percentile(times[1], 50))/float64(percentile(times[0], 50)), state+"/last-release")
+	}
+}
+
+func (m *measured) awaitProxy(b *testing.B, task *harness.Task, passing bool) {
 	for options := new(api.QueryOptions); ; {
-		instances, meta, err := m.API.Health().Connect("job", "", true, options)
+		instances, meta, err := m.API.Health().Connect("job", "", passing, options)
 		harness.Must(b, err)
 		if slices.ContainsFunc(instances, func(e *api.ServiceEntry) bool { return strings.Contains(e.Service.ID, task.ID) }) {
-			return time.Since(began)
+			return
 		}
 		options.WaitIndex = meta.LastIndex
 	}
