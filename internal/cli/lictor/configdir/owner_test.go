@@ -133,6 +133,15 @@ func TestPrune_PartOfDirectory(t *testing.T) {
 	}
 }
 
+func TestPrune_CopiedOwnerFile(t *testing.T) {
+	c := newCluster(t)
+	c.write("a/lictor-owner", "one\n", "a/db.hcl", allow("db", "web"), "a/api.hcl", allow("api", "web"))
+	c.write("b/lictor-owner", "one\n", "b/mail.hcl", allow("mail", "web"))
+	c.in("a").run("apply -yes -prune", 0, "2 to create")
+	c.in("b").run("apply -yes -prune", 1, `none of the entries of the owner "one" has a file here`)
+	c.checkAllowed(true, "api", "db")
+}
+
 // Directories for several clusters have the same entries, and often the same owner.
 func TestPrune_BesideCopy(t *testing.T) {
 	c := newCluster(t)

@@ -95,7 +95,7 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 	})
 	slices.SortFunc(orphans, func(a, b *entry) int { return compareEntries(b, a) })
 	if opts.prune {
-		p.missingFiles = missingFiles(files, orphans)
+		p.missingFiles = p.describeMissing(files, orphans)
 		for _, e := range orphans {
 			p.steps = append(p.steps, step{verb: configentry.VerbDelete, stored: e})
 			delete(left, e.id())
@@ -112,8 +112,10 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 	return p, errors.Join(problems...)
 }
 
-// missingFiles describes the deletion of all entries, or of all intentions if they have several destinations. Otherwise it returns "".
-func missingFiles(files, deleted []*entry) string {
+// describeMissing describes the deletion of all entries, or of all intentions if they have several destinations. Otherwise it
+// returns "". p has the steps for the files.
+func (p *plan) describeMissing(files, deleted []*entry) string {
+	keepsAny := slices.ContainsFunc(p.steps, func(s step) bool { return s.stored != nil && s.stored.owner == p.owner })
 	intentions := func(all []*entry) int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(e *entry) bool { return e.ServiceIntentions == nil }))
 	}
@@ -122,6 +124,9 @@ func missingFiles(files, deleted []*entry) string {
 		return "the directory has no .hcl or .json files, so -prune deletes all its entries"
 	case intentions(files) == 0 && intentions(deleted) > 1:
 		return "the directory has no service-intentions, so -prune deletes all its intentions"
+	case !keepsAny && len(deleted) > 1:
+		return fmt.Sprintf("none of the entries of the owner %q has a file here, as if that were another directory's owner, "+
+			"so -prune deletes them all", p.owner)
 	}
 	return ""
 }
