@@ -5,12 +5,9 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/model/recovery"
 )
 
-const unsavedAdvice = "What this command has written is in force, but the loss of all servers may undo it.\n" +
-	"Do not write it again: the servers keep trying to save it.\n" +
-	"It is safe once SavedIndex has reached DueIndex in GET " + recovery.BackupPath + "."
+const unsavedAdvice = "Do not write it again, unless all servers are lost while lictor doctor still reports this: that may undo it."
 
 // AcceptUnsaved returns a transport with which a command finishes its steps after a write that the servers' bucket lacks, and then fails.
 func AcceptUnsaved(env *command.Env, next http.RoundTripper) http.RoundTripper {

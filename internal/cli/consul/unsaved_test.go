@@ -33,7 +33,7 @@ func TestWriteCommands_Unsaved(t *testing.T) {
 			got := bucket.Serve(t, routestest.Management).Run(t, clitest.Split(tc.command, "ENTRY", entry)...)
 
 			clitest.Contains(t, "stdout", got.Out, tc.out)
-			clitest.Contains(t, "stderr", got.Err, "Do not write it again: the servers keep trying")
+			clitest.Contains(t, "stderr", got.Err, "Do not write it again")
 			if got.Code != 1 || strings.Count(got.Err, clitest.UnsavedText) != 1 || len(bucket.Writes()) != tc.writes {
 				t.Errorf("got %+v after %q, want exit code 1 and the servers' error once, after %d writes", got, bucket.Writes(), tc.writes)
 			}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -27,6 +28,8 @@ type Data struct {
 	Newest Position
 	// Complete is true if Archive has every acknowledged write: it reaches Newest, and the last leader has kept the journal.
 	Complete bool
+	// Gap describes the entries that the journal lacks before it continues; "" for none.
+	Gap string
 }
 
 // Load returns the newest snapshot with the journal after it, or the log of a survivor if that is later. It skips damaged objects,
@@ -40,6 +43,9 @@ func (b *Bucket) Load(ctx context.Context, log *slog.Logger) (*Data, error) {
 	damaged := map[string]bool{}
 	for {
 		data, err := b.loadWithout(ctx, snapshots, damaged)
+		if err == nil && data.Gap != "" {
+			log.Error("the journal has a gap; starting from what precedes it", "gap", data.Gap)
+		}
 		if !errors.Is(err, errDamaged) {
 			return data, err
 		}
@@ -66,12 +72,13 @@ func (b *Bucket) loadWithout(ctx context.Context, snapshots []SnapshotName, dama
 	lastBase := newestBase(snapshots)
 	keptJournal := lastBase.Kind == ofLeader || newest(nil, segments).Compare(lastBase.Position) > 0
 
-	chain, end := continuation(base, slices.DeleteFunc(segments, func(n segmentName) bool { return damaged[n.key()] }))
+	segments = slices.DeleteFunc(segments, func(n segmentName) bool { return damaged[n.key()] })
+	chain, end := continuation(base, segments)
 	data.Snapshot = base
 	if intact[0].Compare(end) >= 0 {
 		data.Snapshot, chain, end = intact[0], nil, intact[0].Position
 	}
-	data.Segments = len(chain)
+	data.Segments, data.Gap = len(chain), describeGap(end, segments)
 	data.Complete = keptJournal && end == data.Newest
 	for _, older := range snapshots { // a survivor may not know when it last had a leader
 		if older.Compare(end) <= 0 && older.Time.After(data.Time) {
@@ -90,6 +97,14 @@ func (b *Bucket) loadWithout(ctx context.Context, snapshots []SnapshotName, dama
 		return nil, err
 	}
 	return data, nil
+}
+
+func describeGap(end Position, segments []segmentName) string {
+	i := slices.IndexFunc(segments, func(n segmentName) bool { return n.Compare(end) > 0 })
+	if i < 0 {
+		return ""
+	}
+	return fmt.Sprintf("after the index %d and before %s", end.Index, segments[i].key())
 }
 
 // Newest returns the latest position of any object in the bucket.

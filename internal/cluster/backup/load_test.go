@@ -38,6 +38,9 @@ func TestLoad_GapOrDamage(t *testing.T) {
 				if data.Complete || !hasKey(loaded, "before/2") || hasKey(loaded, "after/1") || !data.Time.Equal(harmedAt.Truncate(time.Second)) {
 					t.Errorf("Load() = %+v, want it incomplete, with exactly the writes until %v", data, harmedAt)
 				}
+				if !strings.HasSuffix(data.Gap, journal[len(journal)-2]) {
+					t.Errorf("the gap is %q, want it before %s", data.Gap, journal[len(journal)-2])
+				}
 
 				next := b.startServer(2, raftnode.Config{})
 				pass(2 * keptSnapshots * next.SnapshotInterval)

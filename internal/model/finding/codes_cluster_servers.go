@@ -90,14 +90,15 @@ var (
 		Headline: "The servers cannot save writes in their bucket",
 		What: "The servers cannot save writes in their bucket: {error}. Calls, logins and new tasks are not affected. " +
 			"Other writes take effect but get an error, and no lock can be acquired",
-		Remedy: "keep the servers running, since only they have these writes. Check their way to S3, the bucket's policy and its KMS key. " +
-			"They save everything as soon as S3 accepts it",
+		Remedy: "keep the servers running: only they have these writes, and no new one can join. " +
+			"Check their way to S3, the bucket's policy and its KMS key. They save everything as soon as S3 accepts it",
 	})
 	RecoveryComplete = define(Definition{
 		Code: "recovery-complete", Group: "recoveries", Severity: Warning, Permission: ReadOperator,
 		Headline: "The servers have recovered from the loss of their majority",
 		What:     "The servers lost their majority, and recovered from {source} at {time}. No acknowledged write is missing",
-		Remedy: "find out in ECS why their tasks stopped. This warning ends after a day, " +
+		Remedy: "repeat any write {period} that got the error \"in force, but not yet safe\": it may be undone, also a denial. " +
+			"Find out in ECS why the tasks stopped. This warning ends after a day, " +
 			"or when you remove it in the default partition and namespace",
 		Command: "consul kv delete {key}",
 	})

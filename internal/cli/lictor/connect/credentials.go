@@ -74,7 +74,7 @@ type reportUnsaved func(env *command.Env, text string)
 
 // warnUnsaved is for a logout that only cleans up. No login depends on S3, and lictor connect has the exit code of its command.
 func warnUnsaved(env *command.Env, text string) {
-	command.Fprintf(env.Err, "Warning: a token is deleted, but the loss of all servers may bring it back until it expires: %s\n", text)
+	command.Fprintf(env.Err, "Warning: your logout is not saved, so the loss of all servers may bring its token back: %s\n", text)
 }
 
 // isCaller reports whether l is of the IAM role or user that config has credentials for.

@@ -16,7 +16,7 @@ func TestLogin_BucketFails(t *testing.T) {
 	s.run(1, clitest.UnsavedText, "setup -yes -token "+localserver.Management, file)
 	s.run(0, "Nothing to change", "setup -plan -token "+localserver.Management, file)
 
-	const warning = "Warning: a token is deleted, but the loss of all servers may bring it back"
+	const warning = "Warning: your logout is not saved"
 	s.connect(0, warning, "-cluster new -profile Admins")
 	s.run(0, "as admin", login+"Admins")
 	s.run(0, warning, login+"Admins")
