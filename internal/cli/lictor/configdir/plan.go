@@ -115,7 +115,10 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 // describeMissing describes the deletion of all entries, or of all intentions if they have several destinations. Otherwise it
 // returns "". p has the steps for the files.
 func (p *plan) describeMissing(files, deleted []*entry) string {
-	keepsAny := slices.ContainsFunc(p.steps, func(s step) bool { return s.stored != nil && s.stored.owner == p.owner })
+	keepsAny := slices.ContainsFunc(p.steps, func(s step) bool {
+		replaces := slices.ContainsFunc(deleted, func(e *entry) bool { return e.Name == s.wanted.Name }) // such as a resolver by a splitter
+		return replaces || s.stored != nil && s.stored.owner == p.owner
+	})
 	intentions := func(all []*entry) int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(e *entry) bool { return e.ServiceIntentions == nil }))
 	}
