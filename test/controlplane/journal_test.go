@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -221,4 +223,35 @@ func TestJournal_PruningKeepsPace(t *testing.T) {
 	if most > maxObjects {
 		t.Errorf("the journal has had %d objects, want at most %d", most, maxObjects)
 	}
+}
+
+// The alert LictorNoRecentBackup counts this series.
+func TestJournal_SnapshotsCountAsBackups(t *testing.T) {
+	tier.In(t, "release:servers")
+	t.Parallel()
+	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
+	s.Create(1)
+	s.AwaitSteady()
+	transport, err := s.Transport()
+	s.must(err)
+	token, err := s.Secret(s.Config.Secrets.ManagementToken)
+	s.must(err)
+
+	const series = `consul_http_operation_count{operation="snapshot.save",outcome="ok"}`
+	s.Await("the metric", time.Minute, func() error {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet,
+			"https://"+s.Config.DNSName+":8501/v1/agent/metrics?format=prometheus", nil)
+		s.must(err)
+		req.Header.Set("X-Consul-Token", token)
+		res, err := transport.RoundTrip(req)
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		metrics, err := io.ReadAll(res.Body)
+		if err == nil && !strings.Contains(string(metrics), series) {
+			err = fmt.Errorf("the response with status %d lacks %s", res.StatusCode, series)
+		}
+		return err
+	})
 }
