@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/test/support/tier"
@@ -247,10 +245,6 @@ func TestBlockingQueries_EveryRoute(t *testing.T) {
 // followWrites checks all watchers after each of many writes, and returns them. A route without an index is read only once.
 func followWrites(t *testing.T, random *rand.Rand) []*watcher {
 	w := &writer{World: routestest.NewWorld(t), random: random, ids: map[string]string{}}
-	w.Saved.Store.Observe(func(index uint64, at time.Time, rows memdb.Changes) {
-		w.API.History.History.Observe(index, at, rows)
-		w.API.Cluster.Backups.Observe(index, at, rows)
-	})
 	watchers := newWatchers(w)
 	reported := map[string]bool{}
 	for _, line := range w.plan() {
