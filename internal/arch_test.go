@@ -158,7 +158,9 @@ func TestImports_ContainerRegistry(t *testing.T) {
 // here run in tasks and agents.
 func TestImports_AWSConfiguration(t *testing.T) {
 	tier.In(t, "ci:long")
-	allowed := []string{"cli/awscreds", "auth/awsiam", "auth/caprovider", "cluster/autojoin", "task/ecsserver", "task/taskenv"}
+	allowed := []string{
+		"cli/awscreds", "auth/awsiam", "auth/caprovider", "cluster/autojoin", "cluster/backup", "task/ecsserver", "task/taskenv",
+	}
 	for _, line := range goList(t, "-f", `{{.ImportPath}} {{join .Imports " "}}`, "./...", "../cmd/...") {
 		paths := strings.Fields(line)
 		if slices.Contains(paths[1:], "github.com/aws/aws-sdk-go-v2/config") && !slices.Contains(allowed, strings.TrimPrefix(paths[0], module)) {

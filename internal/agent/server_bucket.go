@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	awsconfig "github.com/aws/aws-sdk-go-v2/config"
-
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/backup"
@@ -21,13 +19,13 @@ func (s *server) openJournal() error {
 	if settings.Name == "" {
 		return nil
 	}
-	aws, err := awsconfig.LoadDefaultConfig(context.Background(), awsconfig.WithRegion(settings.Region))
+	bucket, err := backup.OpenBucket(context.Background(), settings.Region, settings.Name, s.cfg.DataDir)
 	if err != nil {
 		return fmt.Errorf("control_plane_bucket: %w", err)
 	}
 
 	s.journal = &backup.Journal{
-		Bucket: backup.NewBucket(aws, settings.Name, s.cfg.DataDir), Raft: s.raft, Log: logging.Named(s.log, "backup"),
+		Bucket: bucket, Raft: s.raft, Log: logging.Named(s.log, "backup"),
 		Epoch: settings.Epoch, Days: settings.Days, SnapshotInterval: settings.SnapshotInterval, OnSnapshot: s.countSnapshot,
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
@@ -25,8 +26,16 @@ type Bucket struct {
 	TempDir string // for snapshots during a transfer
 }
 
-// NewBucket returns the bucket with a name. It sends no request.
-func NewBucket(config aws.Config, name, tempDir string) *Bucket {
+// OpenBucket returns the bucket with a name, for the role of this task. It sends no request.
+func OpenBucket(ctx context.Context, region, name, tempDir string) (*Bucket, error) {
+	config, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(region))
+	if err != nil {
+		return nil, err
+	}
+	return newBucket(config, name, tempDir), nil
+}
+
+func newBucket(config aws.Config, name, tempDir string) *Bucket {
 	client := s3.NewFromConfig(config, func(o *s3.Options) {
 		o.UsePathStyle = o.BaseEndpoint != nil
 		o.DisableLogOutputChecksumValidationSkipped = true

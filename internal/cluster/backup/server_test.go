@@ -89,7 +89,7 @@ func newTestBucket(t testing.TB) *testBucket {
 	check(t, err)
 
 	b.aws.CreateBucket(awslocal.Bucket{Name: "state", Account: awslocal.DemoAccount, PageSize: 20})
-	b.Bucket = NewBucket(aws.Config{
+	b.Bucket = newBucket(aws.Config{
 		Region: "us-west-2", BaseEndpoint: new("http://127.0.0.1"), HTTPClient: inProcess{b.aws},
 		Credentials: credentials.NewStaticCredentialsProvider(awslocal.DemoAccessKey, awslocal.DemoSecret, ""),
 	}, "state", t.TempDir())

@@ -157,6 +157,10 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 	if err != nil {
 		return nil, err
 	}
+	data, err := backup.OpenBucket(ctx, region, config.Bucket, config.DataDir)
+	if err != nil {
+		return nil, err
+	}
 	node, recoveryToken, ownToken := "server-"+task.ID(), logging.Secret(uuid.New()), logging.Secret(uuid.New())
 	own := object{
 		"node_name": node, "advertise_addr": task.NodeIP(), "leave_on_terminate": false,
@@ -171,7 +175,7 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 			ecs: ecs, self: task.TaskARN, cluster: cluster, family: task.Family,
 			missingAge: seconds(config.Timers.MissingSeconds, missingAge),
 		},
-		bucket: &bucket{backup.NewBucket(aws, config.Bucket, config.DataDir)},
+		bucket: &bucket{data},
 		agent: &agent{
 			node: node, ownToken: ownToken, filesDir: config.FilesDir, layers: [3]object{config.Agent, config.Overlay, own},
 			out: env.Out, log: logging.Named(slog.New(slog.NewTextHandler(env.Err, nil)), "ecs-control-plane"),
