@@ -44,7 +44,10 @@ func TestLoad_StoredJournal(t *testing.T) {
 		t.Errorf("the token is missing or has changed: %v", err)
 	}
 	entry, _, err := tx.ConfigEntry(nil, configentry.KindServiceIntentions, tenancy.Default, "db")
-	if err != nil || entry == nil || len(entry.ServiceIntentions.Sources) != 1 || entry.ServiceIntentions.Sources[0].Action != configentry.Deny {
-		t.Errorf("the intentions of db are %+v, want a denial: %v", entry, err)
+	if err != nil || entry == nil {
+		t.Fatalf("the intentions of db are missing: %v", err)
+	}
+	if sources := entry.ServiceIntentions.Sources; len(sources) != 1 || sources[0].Action != configentry.Deny {
+		t.Errorf("the sources of db are %+v, want a denial", sources)
 	}
 }

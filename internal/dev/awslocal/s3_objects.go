@@ -156,7 +156,8 @@ func (s *Server) deleteObjects(q *s3Request) (response, *apiError) {
 	if !q.hasChecksum {
 		return response{}, newError(http.StatusBadRequest, "InvalidRequest", "The request needs Content-MD5 or a checksum.")
 	}
-	if xml.Unmarshal(q.content, &in) != nil || len(in.Object) == 0 || len(in.Object) > maxKeys {
+	err := xml.Unmarshal(q.content, &in) //nolint:gosec // into plain fields, from a body of limited size
+	if err != nil || len(in.Object) == 0 || len(in.Object) > maxKeys {
 		return response{}, newError(http.StatusBadRequest, "MalformedXML", "The request has to list 1 to %d objects.", maxKeys)
 	}
 
