@@ -33,7 +33,7 @@ var functions = map[string]function.Function{
 	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,
 	"regexall": stdlib.RegexAllFunc, "sensitive": stdlib.MakeToFunc(cty.String), "nonsensitive": stdlib.MakeToFunc(cty.String),
 	"trimsuffix": stdlib.TrimSuffixFunc, "toset": stdlib.MakeToFunc(cty.Set(cty.String)),
-	"floor": stdlib.FloorFunc,
+	"floor": stdlib.FloorFunc, "file": fileFunc, "yamldecode": yamlDecodeFunc,
 	"sum": function.New(&function.Spec{
 		Params: []function.Parameter{{Type: cty.List(cty.Number)}},
 		Type:   function.StaticReturnType(cty.Number),

@@ -29,7 +29,7 @@ import (
 
 var modules = []string{
 	"control-plane", "controller", "gateway", "execution", "mesh", "example", "example/services", "example-private",
-	"sidecar", "example/service", "example/cluster",
+	"sidecar", "services", "example/service", "example/cluster",
 }
 
 func TestFilesAreFormatted(t *testing.T) {
@@ -273,7 +273,7 @@ func TestVariables_Validation(t *testing.T) {
 
 		"sidecar_log_group": `"arn:aws:logs"`, "alarm_emails": `["oncall"]`, "start_timeout": `-1`, "mesh_cpu": `-1`,
 
-		"load_balancer_port_name": `"-lb"`,
+		"load_balancer_port_name": `"-lb"`, "services": `{"web": {"roles": {}}}`,
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,

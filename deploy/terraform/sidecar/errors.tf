@@ -54,6 +54,11 @@ locals {
     [for c in local.traced : "listen: trace: container \"${c.name}\" has a volume at /consul, which the mesh needs: mount it elsewhere." if can(regex("\"/+consul/*\"", jsonencode(c.mountpoints)))],
   ))
 
+  # The team has not written the name ports that come from the file.
+  ports_from_file = local.has_file && var.name_ports == null
+  name_ports_origin = [for ports in [join(", ", local.name_ports)] : "name_ports is [${ports}], the ports of the services that it calls in ${var.services_file}."
+  if local.ports_from_file && can(regex("name_ports", join(" ", local.errors)))]
+
   without_entry_point = [for c in local.traced : c.name if length(c.entrypoint) == 0]
 
   # As UpstreamWarning in internal/task/ecsconfig.
@@ -68,7 +73,11 @@ locals {
   own_port_error     = <<-TEXT
     ${var.service}: name_ports: the service itself listens on port ${join(", ", local.held_ports)}, so its calls by name at that port would bypass the mesh. Choose one:
     - If it calls names at that port, bind it to 127.0.0.1 and set listen = "loopback", or move it to port N and set listen = "port:N".
+    %{~if local.ports_from_file~}
+    - Or give the services that it calls another port in ${var.services_file}, and call them there.
+    %{~else~}
     - If not, give it a list of its own, which overrides that of mesh: name_ports = [${join(", ", [for port in local.sidecar_name_ports : port if !contains(local.held_ports, port)])}].
+    %{~endif~}
     - A cluster that finds its peers by name needs that list too, and calls others at localhost, with upstreams = ["SERVICE:9191"].
   TEXT
 }

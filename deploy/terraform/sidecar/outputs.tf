@@ -3,8 +3,13 @@ output "container_definitions" {
   value       = length(local.given_map) == 0 ? jsonencode(local.container_list) : null
 
   precondition {
+    condition     = length(local.given_map) > 0 || length(local.file_errors) == 0
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.file_errors)}"))
+  }
+
+  precondition {
     condition     = length(local.given_map) > 0 || length(local.errors) == 0
-    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.errors)}"))
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", concat(local.errors, local.name_ports_origin))}"))
   }
 
   precondition {
@@ -26,8 +31,13 @@ output "container_map" {
   value       = { for key, c in local.container_map : key => c if length(local.given_map) > 0 }
 
   precondition {
+    condition     = length(local.given_map) == 0 || length(local.file_errors) == 0
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.file_errors)}"))
+  }
+
+  precondition {
     condition     = length(local.given_map) == 0 || length(local.errors) == 0
-    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.errors)}"))
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", concat(local.errors, local.name_ports_origin))}"))
   }
 
   precondition {

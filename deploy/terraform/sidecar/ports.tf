@@ -20,7 +20,7 @@ locals {
     : contains(concat(local.optional, local.other_agents), concat(local.mapped_by[port], [""])[0])
   )]
 
-  default_name_ports = [for port in var.mesh.name_ports : port if !var.transparent]
+  default_name_ports = [for port in(local.has_file ? local.called_ports : var.mesh.name_ports) : port if !var.transparent]
   name_ports = [ # sort compares strings
     for text in sort(distinct([for port in coalesce(var.name_ports, local.default_name_ports) : tostring(100000 + port)])) : tonumber(text) - 100000
   ]

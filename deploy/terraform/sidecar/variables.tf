@@ -39,6 +39,12 @@ variable "service" {
   }
 }
 
+variable "services_file" {
+  description = "Path of the mesh's services.yaml, which gives name_ports and rollback their defaults. The plan fails if the file lacks the service, or one that it calls. See docs/reference/services-file.md."
+  type        = string
+  default     = null
+}
+
 variable "cluster" {
   description = "Name or ARN of the service's ECS cluster. The plan fails unless the control plane knows it. Leave it out for a cluster whose controller has a management token."
   type        = string
@@ -113,7 +119,7 @@ variable "ports" {
 }
 
 variable "name_ports" {
-  description = "Ports at which the application calls services by name. Defaults to those of mesh; any list replaces them, also an empty one. The service's own port requires listen. See docs/ecs/names.md."
+  description = "Ports at which the application calls services by name. Defaults to all ports of the services that it calls in services_file, or without a file to those of mesh; any list replaces them, also an empty one. The service's own port requires listen. See docs/ecs/names.md."
   type        = list(number)
   default     = null
 }
@@ -203,10 +209,9 @@ variable "drain" {
 }
 
 variable "rollback" {
-  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. ECS then rolls back. It skips a task without a port. See docs/mesh/canary.md."
+  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. ECS then rolls back. It skips a task without a port. Defaults to true if the service's protocol in services_file is http, http2 or grpc, unless drain is false. See docs/mesh/canary.md."
   type        = bool
-  default     = false
-  nullable    = false
+  default     = null
 }
 
 variable "load_balancer_port" {
