@@ -59,6 +59,7 @@ var jsonServices = map[string]jsonService{
 		"GetSecretValue":    with((*Server).getSecretValue),
 		"DescribeSecret":    with((*Server).describeSecret),
 		"GetResourcePolicy": with((*Server).getSecretPolicy),
+		"PutResourcePolicy": with((*Server).putSecretPolicy),
 		"CreateSecret":      with((*Server).createSecret),
 		"PutSecretValue":    with((*Server).putSecretValue),
 	}},
@@ -81,6 +82,9 @@ var jsonServices = map[string]jsonService{
 		"ImportCertificateAuthorityCertificate": withCA("ImportCertificateAuthorityCertificate", (*privateCA).importCertificate),
 		"IssueCertificate":                      withCA("IssueCertificate", (*privateCA).issue),
 		"GetCertificate":                        withCA("GetCertificate", (*privateCA).getCertificate),
+	}},
+	"servicediscovery": {"Route53AutoNaming_v20170314", map[string]jsonAction{
+		"ListNamespaces": with((*Server).listNamespaces),
 	}},
 	"logs": {"Logs_20140328", map[string]jsonAction{
 		"CreateLogGroup": with((*Server).createLogGroup),

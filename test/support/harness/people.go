@@ -37,6 +37,7 @@ var (
 		"ecs:ListServices", "ecs:DescribeServices", "ecs:DescribeClusters", "servicediscovery:GetService", "servicediscovery:GetNamespace",
 		"cloudwatch:DescribeAlarms", "application-autoscaling:DescribeScalingPolicies",
 	}
+	applyActions = []string{"servicediscovery:ListNamespaces", "servicediscovery:ListServices"}
 	leaveActions = []string{
 		"ecs:UpdateTaskProtection", "elasticloadbalancing:DescribeTargetHealth", "elasticloadbalancing:DescribeTargetGroupAttributes",
 		"ecs:GetTaskProtection", "ecs:DescribeServiceRevisions", "application-autoscaling:DescribeScalableTargets",
@@ -61,6 +62,7 @@ func personPolicy(role string) object {
 		allow(doctorActions, "*"),
 		allow("secretsmanager:GetSecretValue", "arn:aws:secretsmanager:"+place+":secret:"+planeName+"-ca-cert-*"),
 		allow(importActions, "*"),
+		allow(applyActions, "*"),
 	}
 	switch role {
 	case "operator":
