@@ -42,6 +42,7 @@ var services = map[string]service{
 			(*Server).createRole,
 		},
 		"PutRolePolicy":    {[]string{"RoleName", "PolicyName", "PolicyDocument"}, (*Server).putRolePolicy},
+		"CreatePolicy":     {[]string{"PolicyName", "Path", "PolicyDocument", "Description"}, (*Server).createPolicy},
 		"AttachRolePolicy": {[]string{"RoleName", "PolicyArn"}, (*Server).attachRolePolicy},
 		"SimulatePrincipalPolicy": {
 			[]string{

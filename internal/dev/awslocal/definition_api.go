@@ -189,6 +189,8 @@ type RunRequest struct {
 	Tags       map[string]string
 	Group      string
 	StartedBy  string
+
+	overrides taskOverride // Definition has them already
 }
 
 // group returns the group of the task, as StartTask sets it.
@@ -213,6 +215,7 @@ type runTaskInput struct {
 	Network     networkConfiguration `json:"networkConfiguration"`
 	Exec        bool                 `json:"enableExecuteCommand"`
 	ClientToken string               `json:"clientToken"` // makes repeated requests idempotent
+	Overrides   taskOverride         `json:"overrides"`
 	launchOptions
 }
 
@@ -228,7 +231,11 @@ func (s *Server) runTask(who caller, in runTaskInput) (any, *apiError) {
 	if err := who.requireIn(cluster, "ecs:RunTask", d.arn); err != nil {
 		return nil, err
 	}
-	if err := who.requirePassRole(d.Definition); err != nil {
+	definition, err := in.Overrides.apply(d.Definition)
+	if err != nil {
+		return nil, err
+	}
+	if err := who.requirePassRole(definition); err != nil {
 		return nil, err
 	}
 	if d.inactive.Load() {
@@ -245,7 +252,7 @@ func (s *Server) runTask(who caller, in runTaskInput) (any, *apiError) {
 		return nil, invalidParameter("count should be between 1 and 10.")
 	}
 	request := RunRequest{
-		Definition: d.Definition, Revision: d.revision, Cluster: cluster, Region: who.region,
+		Definition: definition, Revision: d.revision, Cluster: cluster, Region: who.region, overrides: in.Overrides,
 		LaunchType: in.LaunchType, Group: in.Group, StartedBy: in.StartedBy, Tags: map[string]string{},
 	}
 	request.Exec = in.Exec
@@ -339,6 +346,7 @@ func (s *Server) runRequested(request RunRequest, count int, network networkConf
 		}
 		s.mu.Lock()
 		if t := s.tasks[id]; t != nil { // it may have stopped, and be forgotten
+			t.overrides = request.overrides
 			detail := t.detail()
 			detail.Tags = newKeyValues(request.Tags)
 			result.Tasks = append(result.Tasks, detail)

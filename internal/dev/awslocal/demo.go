@@ -43,7 +43,8 @@ func Demo() Fixture {
 			Tags: map[string]string{"team": "platform"},
 			Permissions: []Permission{{
 				Action: []string{
-					"iam:Get*", "iam:CreateRole", "iam:TagRole", "iam:PutRolePolicy", "iam:AttachRolePolicy", "iam:PassRole", "iam:SimulatePrincipalPolicy", "iam:*OutboundWebIdentityFederation", "sts:GetWebIdentityToken", "sts:AssumeRole", "ecs:*",
+					"iam:Get*", "iam:CreateRole", "iam:TagRole", "iam:PutRolePolicy", "iam:CreatePolicy", "iam:AttachRolePolicy", "iam:PassRole",
+					"iam:SimulatePrincipalPolicy", "iam:*OutboundWebIdentityFederation", "sts:GetWebIdentityToken", "sts:AssumeRole", "ecs:*",
 					"s3:*", "secretsmanager:*", "ssm:GetParameter*", "ec2:Describe*", "ec2:*SecurityGroup*", "logs:CreateLogGroup",
 					"kms:*", "acm-pca:*", "codedeploy:*", "elasticloadbalancing:*",
 				},

@@ -14,10 +14,30 @@ type directory struct {
 	mu     sync.RWMutex
 	byARN  map[string]*identity
 	byName map[nameKey]*identity // names are unique across paths
+
+	policies map[string][]Permission // the accounts' managed policies, by ARN
 }
 
 func newDirectory() *directory {
-	return &directory{byARN: map[string]*identity{}, byName: map[nameKey]*identity{}}
+	return &directory{byARN: map[string]*identity{}, byName: map[nameKey]*identity{}, policies: map[string][]Permission{}}
+}
+
+// addPolicy adds a managed policy. It returns false if the ARN exists.
+func (d *directory) addPolicy(arn string, permissions []Permission) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.policies[arn] != nil {
+		return false
+	}
+	d.policies[arn] = permissions
+	return true
+}
+
+// policy returns the permissions of a managed policy, nil if there is none.
+func (d *directory) policy(arn string) []Permission {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.policies[arn]
 }
 
 // add adds a role or user. It returns false if the name exists.

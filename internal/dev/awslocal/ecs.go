@@ -24,10 +24,11 @@ func (c caller) require(action, resource string) *apiError { return c.requireIn(
 
 // requireIn is require for a request about the tasks of an ECS cluster, given by its name.
 func (c caller) requireIn(cluster, action, resource string) *apiError {
+	keys := conditionKeys{}
 	if cluster != "" {
-		cluster = c.arn("cluster", cluster)
+		keys["ecs:cluster"] = c.arn("cluster", cluster)
 	}
-	if c.allowsIn(cluster, action, resource) {
+	if c.allowsWith(keys, action, resource) {
 		return nil
 	}
 	return newError(http.StatusBadRequest, "AccessDenied",
@@ -328,6 +329,7 @@ type taskDetail struct {
 	StoppedAt        epoch              `json:"stoppedAt"`
 	StoppedReason    string             `json:"stoppedReason,omitempty"`
 	StopCode         string             `json:"stopCode,omitempty"`
+	Overrides        taskOverride       `json:"overrides"`
 	Attachments      []attachment       `json:"attachments"`
 	Containers       []containerDetail  `json:"containers"`
 	Tags             []taskdef.KeyValue `json:"tags"`
@@ -375,7 +377,7 @@ func (t *task) detail() taskDetail {
 		LastStatus: t.status(), DesiredStatus: t.desired, HealthStatus: t.health(),
 		LaunchType: t.spec.LaunchType, AvailabilityZone: t.spec.Zone, Exec: t.spec.Exec,
 		CreatedAt: epoch{t.created}, StartedAt: epoch{t.started}, StoppingAt: epoch{t.stopping}, StoppedAt: epoch{t.stopped},
-		StoppedReason: t.reason, StopCode: t.code, Tags: []taskdef.KeyValue{},
+		StoppedReason: t.reason, StopCode: t.code, Tags: []taskdef.KeyValue{}, Overrides: t.overrides.described(t.spec.Containers),
 		Attachments: []attachment{{
 			ID: t.attachmentID(), Type: "ElasticNetworkInterface", Status: attached,
 			Details: []taskdef.NameValue{

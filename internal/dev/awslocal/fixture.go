@@ -64,16 +64,9 @@ type AccessKey struct {
 // Permission allows actions on resources, like an IAM policy statement with Effect Allow. "*" matches any text and "?"
 // any character. Action names are case-insensitive.
 type Permission struct {
-	Action    []string   `json:"Action"`
-	Resource  []string   `json:"Resource"`
-	Condition *Condition `json:"Condition,omitempty"` // nil for none
-}
-
-// Condition limits a permission to requests for the tasks of ECS clusters.
-type Condition struct {
-	ArnEquals struct {
-		Cluster oneOrMany[string] `json:"ecs:cluster"` // ARNs
-	}
+	Action    []string  `json:"Action"`
+	Resource  []string  `json:"Resource"`
+	Condition Condition `json:"Condition,omitempty"`
 }
 
 // Trust has the principals that may assume a role, like the Principal of a trust policy.
@@ -265,6 +258,9 @@ func checkPermissions(at string, permissions []Permission) error {
 		at := fmt.Sprintf("%s[%d]", at, i)
 		if len(p.Action) == 0 || len(p.Resource) == 0 {
 			return fmt.Errorf("%s: needs an Action and a Resource", at)
+		}
+		if err := p.Condition.validate(); err != nil {
+			return fmt.Errorf("%s: %w", at, err)
 		}
 		if err := cmp.Or(
 			checkAll(at+".Action", p.Action, actionPattern, `is not like "iam:GetRole"`),

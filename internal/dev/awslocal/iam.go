@@ -111,7 +111,7 @@ func (s *Server) readable(who principal, kind, action, field, name string) (*ide
 	if found != nil {
 		arn = found.arn
 	}
-	if !who.allows(action, arn) {
+	if !who.allowsWith(tagKeys(found), action, arn) {
 		return nil, accessDenied(who, action, kind+" "+name+" because no identity-based policy allows the "+action+" action")
 	}
 	if found == nil {
@@ -156,7 +156,7 @@ func (s *Server) simulatePrincipalPolicy(who caller, params url.Values) (any, *a
 	for _, action := range members(params, "ActionNames") {
 		for _, resource := range resources {
 			decision := "implicitDeny"
-			if _, allowed := role.permission("", action, resource); allowed {
+			if _, allowed := role.permission(tagKeys(s.directory.role(resource)), action, resource); allowed {
 				decision = "allowed"
 			}
 			if byOrganization != nil && !*byOrganization {

@@ -68,11 +68,11 @@ func (i *identity) permit(name string, permissions []Permission) {
 }
 
 // allows reports whether the identity's own policies allow action on resource. It records the result for Unused and Denied.
-func (i *identity) allows(action, resource string) bool { return i.allowsIn("", action, resource) }
+func (i *identity) allows(action, resource string) bool { return i.allowsWith(nil, action, resource) }
 
-// allowsIn is allows for a request about an ECS cluster, given by its ARN.
-func (i *identity) allowsIn(cluster, action, resource string) bool {
-	found, ok := i.permission(cluster, action, resource)
+// allowsWith is allows for a request with condition keys.
+func (i *identity) allowsWith(keys conditionKeys, action, resource string) bool {
+	found, ok := i.permission(keys, action, resource)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if !ok {
@@ -93,12 +93,13 @@ func (i *identity) allowsIn(cluster, action, resource string) bool {
 type grant struct{ policy, action, resource string }
 
 // permission returns the patterns that allow action on resource.
-func (i *identity) permission(cluster, action, resource string) (grant, bool) {
+func (i *identity) permission(keys conditionKeys, action, resource string) (grant, bool) {
+	keys = keys.withPrincipal(i)
 	i.mu.RLock()
 	defer i.mu.RUnlock()
 	for _, name := range sortedKeys(i.policies) {
 		for _, p := range i.policies[name] {
-			if p.Condition != nil && !matchesAny(p.Condition.ArnEquals.Cluster, cluster, false) {
+			if !p.Condition.holds(keys) {
 				continue
 			}
 			a := slices.IndexFunc(p.Action, func(pattern string) bool { return matchesAny([]string{pattern}, action, true) })

@@ -15,7 +15,7 @@ import (
 
 const maxSignedMessage = 4096
 
-// kmsKey is an asymmetric KMS key. Its policy is the default one: the IAM policies of its account apply.
+// kmsKey is an asymmetric KMS key.
 type kmsKey struct {
 	KeyID             string `json:"KeyId"`
 	Account           string `json:"AWSAccountId"`
@@ -27,6 +27,7 @@ type kmsKey struct {
 	SigningAlgorithms []string `json:",omitempty"`
 
 	signer crypto.Signer
+	policy resourcePolicy // without one, the IAM policies of its account apply
 }
 
 // generateKey returns a key for a name of KMS or Private CA, with its signing algorithms in KMS; nil for other names.
@@ -46,7 +47,7 @@ func generateKey(spec string) (key crypto.Signer, algorithms []string) {
 	return nil, nil
 }
 
-// must is for operations on keys that this package has generated.
+// must is for operations that cannot fail, such as those on keys that this package has generated.
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic("awslocal: " + err.Error())
@@ -56,10 +57,10 @@ func must[T any](value T, err error) T {
 
 // CreateSigningKey creates a KMS key of the type ECC_NIST_P256, and returns its ARN.
 func (s *Server) CreateSigningKey(account, region string) string {
-	return s.addKey(account, region, createKeyInput{KeySpec: "ECC_NIST_P256", KeyUsage: "SIGN_VERIFY"}).Arn
+	return s.addKey(account, region, createKeyInput{KeySpec: "ECC_NIST_P256", KeyUsage: "SIGN_VERIFY"}, resourcePolicy{}).Arn
 }
 
-type createKeyInput struct{ KeySpec, KeyUsage, Description string }
+type createKeyInput struct{ KeySpec, KeyUsage, Description, Policy string }
 
 var keySpecPattern = newPattern(`^(ECC_NIST_P(256|384|521)|RSA_(2048|3072|4096))$`)
 
@@ -73,13 +74,17 @@ func (s *Server) createKey(who caller, in createKeyInput) (any, *apiError) {
 	if in.KeyUsage != "SIGN_VERIFY" && (in.KeyUsage != "ENCRYPT_DECRYPT" || !strings.HasPrefix(in.KeySpec, "RSA")) {
 		return nil, validationError("KeyUsage %q is not compatible with KeySpec %s.", in.KeyUsage, in.KeySpec)
 	}
-	return map[string]any{"KeyMetadata": s.addKey(who.account, who.region, in)}, nil
+	policy, malformed := parseResourcePolicy(in.Policy)
+	if in.Policy != "" && malformed != nil {
+		return nil, newError(http.StatusBadRequest, "MalformedPolicyDocumentException", "%s", malformed)
+	}
+	return map[string]any{"KeyMetadata": s.addKey(who.account, who.region, in, policy)}, nil
 }
 
-func (s *Server) addKey(account, region string, in createKeyInput) kmsKey {
+func (s *Server) addKey(account, region string, in createKeyInput, policy resourcePolicy) kmsKey {
 	key := kmsKey{
 		KeyID: uuid.NewV4().String(), Account: account, Description: in.Description, KeySpec: in.KeySpec, KeyUsage: in.KeyUsage,
-		KeyState: "Enabled", Enabled: true, CreationDate: epoch{s.now()},
+		KeyState: "Enabled", Enabled: true, CreationDate: epoch{s.now()}, policy: policy,
 	}
 	key.Arn = kmsPrefix(account, region) + "key/" + key.KeyID
 	if key.signer, key.SigningAlgorithms = generateKey(in.KeySpec); in.KeyUsage != "SIGN_VERIFY" {
@@ -110,7 +115,7 @@ func (s *Server) key(who caller, action, id string) (kmsKey, *apiError) {
 	if key.Account != who.account {
 		return kmsKey{}, accessDenied(who.principal, action, key.Arn)
 	}
-	return *key, who.require(action, key.Arn)
+	return *key, who.requireOn(key.policy, nil, action, key.Arn)
 }
 
 func (s *Server) enabledKey(who caller, action, id string) (kmsKey, *apiError) {

@@ -24,7 +24,7 @@ func TestLaunchOptions_AcceptedOrNamed(t *testing.T) {
 		{"DescribeServices", `"services": ["shop"], "include": ["TAGS"]`, `"key":"team"`},
 		{"RunTask", common, `"key":"aws:ecs:clusterName"`},
 		{"RunTask", common + `, "launchType": "EC2"`, "cannot both"},
-		{"RunTask", common + `, "overrides": {"cpu": "512"}`, `local AWS does not support the field \"overrides\"`},
+		{"RunTask", common + `, "referenceId": "a"`, `local AWS does not support the field \"referenceId\"`},
 		{"CreateService", common + `, "serviceName": "b", "schedulingStrategy": "DAEMON"`, "local AWS does not support schedulingStrategy"},
 		{"UpdateService", update + `"serviceRegistries": [{}]`, "local AWS does not support serviceRegistries"},
 		{"UpdateService", update + `"gatewayConnectors": [{"portName": "none"}]`, "portName(none) does not refer"},

@@ -38,6 +38,7 @@ var s3Actions = map[string]s3Action{
 		http.MethodGet, false, "list-type", []string{"prefix", "start-after", "continuation-token", "max-keys"},
 		"s3:ListBucket", (*Server).listObjects,
 	},
+	"PutBucketPolicy":         {http.MethodPut, false, "policy", nil, "s3:PutBucketPolicy", (*Server).putBucketPolicy},
 	"GetObject":               {http.MethodGet, true, "", nil, "s3:GetObject", (*Server).getObject},
 	"HeadObject":              {http.MethodHead, true, "", nil, "s3:GetObject", (*Server).getObject},
 	"PutObject":               {http.MethodPut, true, "", nil, "s3:PutObject", (*Server).putObject},
@@ -55,7 +56,8 @@ type s3Request struct {
 	who         principal
 	name, key   string // of the bucket and the object
 	bucket      *s3Bucket
-	arrived     *Object // the object when the request arrived, nil for none
+	policy      resourcePolicy // of the bucket, when the request arrived
+	arrived     *Object        // the object when the request arrived, nil for none
 	content     []byte
 	hasChecksum bool
 }
@@ -104,6 +106,7 @@ func (s *Server) newS3Request(r *http.Request) *s3Request {
 	}
 	if q.bucket = s.s3Buckets[q.name]; q.bucket != nil {
 		q.arrived = q.bucket.objects[q.key]
+		q.policy = q.bucket.policy
 	}
 	return q
 }
@@ -178,10 +181,16 @@ func (q *s3Request) require(action, key string) *apiError {
 	if key != "" {
 		resource += "/" + key
 	}
-	if q.who.account != q.bucket.Account || !q.who.allows(action, resource) {
+	if q.who.account != q.bucket.Account {
 		return accessDenied(q.who, action, resource)
 	}
-	return nil
+	keys := conditionKeys{}
+	for _, name := range []string{"x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id"} {
+		if value := q.Header.Get(name); value != "" {
+			keys["s3:"+name] = value
+		}
+	}
+	return q.who.requireOn(q.policy, keys, action, resource)
 }
 
 func s3Error(e *apiError) response {

@@ -16,7 +16,7 @@ const (
 	minPartSize = 5 << 20 // of all parts but the last
 )
 
-// Bucket describes a bucket of S3. It has no policy, so only its account has access.
+// Bucket describes a bucket of S3. Only its account has access, whatever its policy allows.
 type Bucket struct {
 	Name, Account string
 	ObjectLock    bool // uploads need a checksum
@@ -31,11 +31,12 @@ type Object struct {
 	Header   http.Header // content type, user metadata and encryption
 }
 
-// s3Bucket is the state of a bucket. The server's mu guards the maps.
+// s3Bucket is the state of a bucket. The server's mu guards the maps and the policy.
 type s3Bucket struct {
 	Bucket
 	objects map[string]*Object
 	uploads map[string]*upload // by ID
+	policy  resourcePolicy
 }
 
 // upload is a multipart upload in progress.
@@ -49,7 +50,16 @@ type upload struct {
 func (s *Server) CreateBucket(b Bucket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.s3Buckets[b.Name] = &s3Bucket{b, map[string]*Object{}, map[string]*upload{}}
+	s.s3Buckets[b.Name] = &s3Bucket{Bucket: b, objects: map[string]*Object{}, uploads: map[string]*upload{}}
+}
+
+func (s *Server) putBucketPolicy(q *s3Request) (response, *apiError) {
+	policy, err := parseResourcePolicy(string(q.content))
+	if err != nil {
+		return response{}, newError(http.StatusBadRequest, "MalformedPolicy", "%s", err)
+	}
+	q.bucket.policy = policy
+	return response{status: http.StatusNoContent, header: http.Header{}}, nil
 }
 
 // Objects returns the objects of a bucket by key, and the number of its multipart uploads in progress.

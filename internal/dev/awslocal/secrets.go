@@ -20,6 +20,7 @@ type stored struct {
 	name     string
 	arn      string
 	versions []version
+	policy   resourcePolicy // of a secret
 }
 
 type version struct {

@@ -77,7 +77,6 @@ func (s *Server) describeSecret(who caller, in struct {
 	return struct{ ARN, Name string }{found.arn, found.name}, nil
 }
 
-// getSecretPolicy returns the response for a secret without a resource policy, which the local AWS does not have.
 func (s *Server) getSecretPolicy(who caller, in struct {
 	SecretID string `json:"SecretId"`
 }) (any, *apiError) {
@@ -85,19 +84,44 @@ func (s *Server) getSecretPolicy(who caller, in struct {
 	if err != nil {
 		return nil, err
 	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return struct {
+		ARN, Name      string
+		ResourcePolicy string `json:",omitempty"`
+	}{found.arn, found.name, found.policy.document}, nil
+}
+
+type putSecretPolicyInput struct {
+	SecretID       string `json:"SecretId"`
+	ResourcePolicy string
+}
+
+func (s *Server) putSecretPolicy(who caller, in putSecretPolicyInput) (any, *apiError) {
+	found, err := s.knownSecret(who, "secretsmanager:PutResourcePolicy", in.SecretID)
+	if err != nil {
+		return nil, err
+	}
+	policy, malformed := parseResourcePolicy(in.ResourcePolicy)
+	if malformed != nil {
+		return nil, newError(http.StatusBadRequest, "MalformedPolicyDocumentException", "%s", malformed)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found.policy = policy
 	return struct{ ARN, Name string }{found.arn, found.name}, nil
 }
 
 // knownSecret returns the secret with a name or ARN if the caller may perform action on it.
 func (s *Server) knownSecret(who caller, action, id string) (*stored, *apiError) {
+	arn, policy := who.secretARN(id), resourcePolicy{}
 	s.mu.RLock()
 	found := s.findSecret(who, id)
-	s.mu.RUnlock()
-	arn := who.secretARN(id)
 	if found != nil {
-		arn = found.arn
+		arn, policy = found.arn, found.policy
 	}
-	if err := who.require(action, arn); err != nil {
+	s.mu.RUnlock()
+	if err := who.requireOn(policy, nil, action, arn); err != nil {
 		return nil, err
 	}
 	if found == nil {

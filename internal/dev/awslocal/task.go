@@ -128,6 +128,7 @@ type task struct {
 	stopped    time.Time
 	current    *credential // latest credentials
 
+	overrides      taskOverride
 	protectedUntil time.Time // the expiry of its scale-in protection
 }
 
