@@ -30,7 +30,9 @@ type account struct {
 	gateway    *gateway
 	repository string // Lictor's, with the working tree
 	values     *strings.Replacer
-	t          *testing.T
+	// deleted is when the test began to delete the guide's new system, whose calls no longer count from then on.
+	deleted time.Time
+	t       *testing.T
 }
 
 // profile prepares each shell of the laptop. It stands in for the internet, and for a team that has installed nothing of Lictor.
@@ -150,10 +152,17 @@ func (a *account) run(what, script string) string {
 	return result.Stdout
 }
 
-// customers returns the customers' own count of their calls.
+// calls returns the calls that must not fail.
+func (a *account) calls() workload.Calls {
+	return a.Calls().Where(func(c workload.Call) bool {
+		return a.deleted.IsZero() || c.Began.Before(a.deleted) || c.To == "web" || c.To == "reports"
+	})
+}
+
+// customers returns the callers' own count of their calls: the customers', and those of containers named client.
 func (a *account) customers() string {
-	calls := a.Calls()
-	return fmt.Sprintf("%d of %d calls to the load balancer failed", len(calls.Where(workload.Call.Failed)), len(calls))
+	calls := a.calls()
+	return fmt.Sprintf("%d of %d calls failed", len(calls.Where(workload.Call.Failed)), len(calls))
 }
 
 // TestHold keeps an account open for a person, until the script laptop in the directory LICTOR_TEST_HOLD is deleted.

@@ -16,6 +16,7 @@ func TestDemo(t *testing.T) {
 	demo := a.readPage("start/aws-demo.md")
 	before := a.run("reading the account", teamResources+allNames)
 	tasks := a.teamTasks()
+	servers := a.readPage("start/aws.md").block(`module "control_plane"`)
 
 	a.run("the images", demo.block("git clone"))
 	a.expectRefusal("terraform -chdir=deploy/terraform/example init; terraform -chdir=deploy/terraform/example plan",
@@ -31,7 +32,7 @@ func TestDemo(t *testing.T) {
 	a.run("the demo is removed", demo.block("demo = false"))
 	a.awaitOutput(`echo "services: $(lictor connect consul catalog services)."`, "services: consul.")
 	a.run("the servers get data", "lictor connect consul kv put owner shop")
-	a.writePlatform(a.readPage("start/aws.md"))
+	a.writePlatform(servers)
 	a.run("the state moves", demo.block("state rm module.cluster"))
 	a.run("entering the new stack", "cd ../platform")
 	a.expectDeletions("module.control_plane.aws_ecs_task_definition.server",
@@ -41,7 +42,7 @@ func TestDemo(t *testing.T) {
 
 	a.write("platform/lictor.tf", `provider "aws" {}`)
 	a.deleteServers("terraform apply")
-	a.writePlatform(a.readPage("start/aws.md"))
+	a.writePlatform(servers)
 	a.run("the servers' block is back", "terraform apply")
 	a.awaitOutput("lictor connect consul kv get owner", "shop")
 

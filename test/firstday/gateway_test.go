@@ -60,6 +60,7 @@ type gateway struct {
 	rules       map[string]url.Values     // the requests that created inbound rules, by the rule's ID
 	policies    map[string]*managedPolicy // by ARN
 	balancers   map[string]string         // the local hosts of load balancers, by name
+	openSecrets []string                  // the ARNs of those whose policy admits the whole account
 }
 
 // call is a request that moto has executed.
@@ -132,6 +133,13 @@ func (g *gateway) translate(text string) string {
 		text = strings.ReplaceAll(text, id, local)
 	}
 	return text
+}
+
+// local is translate for the test's own requests.
+func (g *gateway) local(text string) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.translate(text)
 }
 
 // send makes a request as the operator of the local AWS. Without a target the body is a form.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/harness"
@@ -39,6 +40,7 @@ aws servicediscovery list-namespaces --query 'Namespaces[].Name'
 aws ec2 describe-security-groups --query 'SecurityGroups[].[GroupName,IpPermissions]'
 `
 
+// TestGuide starts a new system beside the team's services, and changes it under calls.
 func TestGuide(t *testing.T) {
 	tier.In(t, "release:first-day")
 	a := newAccount(t, t.Errorf)
@@ -46,22 +48,45 @@ func TestGuide(t *testing.T) {
 	before := a.run("reading the account", teamResources+allNames)
 
 	a.install(guide)
-	a.run("the team's repository", "cd ../shop; git init --quiet; printf '.terraform*\n*.tfstate*\n' >.gitignore; git add --all")
-	a.keepRevisions(guide)
 	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
-	a.joinWebAndAPI(guide)
+	a.expectNoWarning(a.run("the servers start", "cd ../shop\n"+guide.block("terraform init")))
+	a.startSystem(guide)
+	a.runJob()
+	a.changeSystem(guide)
+	a.expectNoFailedCustomer()
+
+	a.deleted = time.Now()
+	a.run("the system is deleted", "rm mesh.tf system.tf *.service.tf; terraform init; terraform apply")
+	a.deleteServersAndData("rm lictor.tf; terraform apply", "terraform apply")
+	a.expectAsBefore(before)
+}
+
+// TestGuide_RunningServices adds the sidecar to the team's own services.
+func TestGuide_RunningServices(t *testing.T) {
+	tier.In(t, "release:first-day-running")
+	a := newAccount(t, t.Errorf)
+	guide := a.readPage("start/aws.md")
+	steps := a.readPage("ecs/terraform.md")
+	pipeline := a.readPage("ecs/pipeline.md")
+	before := a.run("reading the account", teamResources+allNames)
+
+	a.install(guide)
+	a.run("the team's repository", "cd ../shop; git init --quiet; printf '.terraform*\n*.tfstate*\n' >.gitignore; git add --all")
+	a.write("shop/lictor.tf", serversOfShop(guide))
+	a.expectNoWarning(a.run("the servers start", guide.block("terraform init")))
+	a.keepRevisions(steps)
+	a.joinWebAndAPI(guide, steps, "module.control_plane.mesh")
 	t.Log("REPORT: lines:\n" + a.run("counting the lines", "git add --intent-to-add .; git diff --stat"))
-	a.expectNoWarning(a.run("commands 2 and 3", guide.block("terraform init")))
 	a.firstCall(guide)
 	a.awaitMetrics("web")
 
-	a.joinPipelineService(guide)
+	a.joinPipelineService(steps, pipeline)
 	a.run("a second plan has no changes", "terraform plan -detailed-exitcode")
 	a.expectUnknownCluster()
 	a.expectUpgradeByPin(guide)
 
-	a.run("the names are deleted", guide.block("config delete"))
-	a.leavePipelineService(guide)
+	a.run("the names are deleted", steps.block("config delete"))
+	a.leavePipelineService(pipeline)
 	a.run("the team's services leave", "git checkout api.tf web.tf reports.tf; rm mesh.tf; terraform init; terraform apply")
 	a.deleteServersAndData("rm lictor.tf; terraform apply", "terraform apply")
 	a.expectAsBefore(before)
@@ -70,11 +95,12 @@ func TestGuide(t *testing.T) {
 // install builds the programs, and runs the guide's first command.
 func (a *account) install(guide page) {
 	a.run("the programs", `git clone "$URL" lictor; cd lictor; PATH=$PWD/bin:$PATH; go build -o bin/ ./cmd/lictor ./cmd/consul`)
-	a.run("command 1", guide.block("lictor publish"))
+	a.run("the images", guide.block("lictor publish"))
 }
 
+// firstCall deploys web and api with their sidecars.
 func (a *account) firstCall(guide page) {
-	a.t.Log(a.run("commands 4 and 5", guide.block("lictor apply")+guide.block("lictor explain")))
+	a.expectNoWarning(a.run("the services join", guide.block("lictor apply")))
 	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
 	a.awaitOutput("lictor connect lictor explain web api | tr -s ' '", "observations good")
 	a.awaitOutput("lictor connect consul config read -kind service-defaults -name web", `"Protocol": "http"`)
@@ -85,7 +111,7 @@ func (a *account) firstCall(guide page) {
 func (a *account) expectNoFailedCustomer() {
 	a.t.Helper()
 	a.t.Log("REPORT:", a.customers())
-	calls := a.Calls()
+	calls := a.calls()
 	if failed := calls.Where(workload.Call.Failed); len(failed) > 0 || len(calls) == 0 {
 		a.t.Errorf("%s, first %+v", a.customers(), failed[:min(3, len(failed))])
 	}
@@ -116,7 +142,7 @@ func (a *account) expectUpgradeByPin(guide page) {
 			a.t.Errorf("the plan has no image %s", image)
 		}
 	}
-	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
+	a.write("shop/lictor.tf", serversOfShop(guide))
 }
 
 // deleteServers runs a script that has to fail at the bucket, and returns the bucket's name.

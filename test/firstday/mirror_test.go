@@ -68,7 +68,7 @@ func (g *gateway) createRole(ctx context.Context, c *call) error {
 	}
 	g.roleTags[name] = map[string]string{}
 	g.tagRole(c)
-	return nil
+	return g.admitToSecrets(ctx, name)
 }
 
 func (g *gateway) tagRole(c *call) {
@@ -98,6 +98,8 @@ func (g *gateway) mirrorJSON(ctx context.Context, c *call) error {
 		response, err := g.localJSON(ctx, c.service, c.target, object{"Name": field(c.body, "Name")})
 		g.localIDs[field(c.response, "ARN")] = field(response, "ARN")
 		return err
+	case secretsAPI + "PutResourcePolicy":
+		return g.mirrorSecretPolicy(ctx, c)
 	case "TrentService.CreateKey":
 		if field(c.body, "KeyUsage") == "SIGN_VERIFY" {
 			g.localIDs[field(c.response, "Arn")] = g.system.AWS.CreateSigningKey(awslocal.DemoAccount, controlplane.Region)

@@ -7,16 +7,14 @@ import "strings"
 const awaitReports = "aws ecs wait services-stable --cluster prod --services reports"
 
 // joinPipelineService adds reports, whose pipeline registers a file of its own.
-func (a *account) joinPipelineService(guide page) {
-	changes := strings.Split(guide.block("+  tags"), "\n\n") // of the role, the task definition and the service
+func (a *account) joinPipelineService(steps, guide page) {
+	changes := strings.Split(steps.block("+  tags"), "\n\n") // of the role, the task definition and the service
 	a.write("shop/reports.tf", a.original("reports.tf")+guide.block(`output "pipeline_settings"`))
-	a.joinLikeAPI(guide, "reports", changes[0]+"\n"+changes[2])
-	const intentions = "mesh/service-intentions/api.hcl"
-	a.write("shop/"+intentions, strings.Replace(guide.block("# "+intentions), "}]", `}, { Name = "reports", Action = "allow" }]`, 1))
-	a.run("Terraform prepares reports", guide.block("> lictor.json"))
+	a.joinLikeAPI("reports", guide.block("  reports: {"), changes[0]+"\n"+changes[2])
+	a.run("Terraform prepares reports", guide.block("pipeline_settings > lictor.json"))
 	a.awaitOutput("aws ecs describe-task-definition --task-definition reports --query taskDefinition.taskDefinitionArn", `/reports:1"`)
 
-	pipeline := strings.Replace(guide.block("lictor task-definition"), "-rollback", "-rollback -load-balancer-port 20080", 1)
+	pipeline := strings.Replace(guide.block("-service reports"), "-service reports", "-service reports -load-balancer-port 20080", 1)
 	a.run("the pipeline deploys reports", pipeline+awaitReports)
 	a.awaitOutput("lictor connect -service reports curl --silent http://127.0.0.1:8080/api", "Hello from api.")
 
@@ -27,7 +25,7 @@ func (a *account) joinPipelineService(guide page) {
 
 	// A pipeline that copies the latest revision has to take the new image after an upgrade.
 	addSidecar, _, _ := strings.Cut(pipeline, "\n")
-	copied := a.run("a copy of the latest revision", `(mkdir ../copy; cd ../copy
+	copied := a.run("a copy of the latest revision", `(mkdir ../copy; cp -r mesh ../copy; cd ../copy
 		sed -E 's/consul-ecs:[0-9.]+/consul-ecs:9.9.9/' ../shop/lictor.json >lictor.json
 		aws ecs describe-task-definition --task-definition reports --query taskDefinition >task.json
 		`+addSidecar+"; cat task-mesh.json)")
@@ -39,6 +37,6 @@ func (a *account) joinPipelineService(guide page) {
 // leavePipelineService restores the load balancer's target, and runs the pipeline as it was.
 func (a *account) leavePipelineService(guide page) {
 	a.run("the load balancer calls reports itself", "mv ../reports-with-own-target.tf reports.tf; terraform init; terraform apply")
-	_, deployment, _ := strings.Cut(guide.block("lictor task-definition"), "\n")
+	_, deployment, _ := strings.Cut(guide.block("-service reports"), "\n")
 	a.run("the pipeline deploys reports without the sidecar", strings.ReplaceAll(deployment, "task-mesh.json", "task.json")+awaitReports)
 }

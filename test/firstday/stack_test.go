@@ -4,12 +4,17 @@ package firstday
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/test/support/harness"
+)
+
+const (
+	servicesFile = "shop/mesh/services.yaml"
+	entriesBegin = "  services = {\n" // in the module mesh
 )
 
 // original returns a file of the team's stack without the mesh.
@@ -19,10 +24,25 @@ func (a *account) original(name string) string {
 	return string(text)
 }
 
+// serversOfShop returns the servers' block for the team's own services, whose execution role lacks AWS's policy.
+func serversOfShop(guide page) string {
+	return strings.Replace(guide.block(`module "control_plane"`), "\n}\n", "\n  execution_roles = [\"shop-execution\"]\n}\n", 1)
+}
+
 // writePlatform creates a repository that has only the servers.
-func (a *account) writePlatform(guide page) {
+func (a *account) writePlatform(servers string) {
 	a.run("an empty repository", "git init --quiet "+a.path("platform"))
-	a.write("platform/lictor.tf", guide.block(`module "control_plane"`)+guide.block(`provider "aws"`))
+	a.write("platform/lictor.tf", servers+a.readPage("ecs/terraform.md").block(`provider "aws"`))
+}
+
+// replace changes the first occurrence of a text in a file on the laptop.
+func (a *account) replace(name, old, text string) {
+	a.t.Helper()
+	before, after, found := strings.Cut(a.read(name), old)
+	if !found {
+		a.t.Fatalf("%s has no %q", name, old)
+	}
+	a.write(name, before+text+after)
 }
 
 // read returns a file on the laptop.
@@ -32,55 +52,66 @@ func (a *account) read(name string) string {
 	return string(text)
 }
 
-// patchService applies one of the guide's diffs for api to the resources of a service.
+// patchService applies one of the manual's diffs for api to the resources of a service.
 func (a *account) patchService(name, diff string) {
 	file := "shop/" + name + ".tf"
 	a.write(file, a.patch(a.read(file), strings.ReplaceAll(diff, "api", name)))
 }
 
-// keepRevisions takes the guide's first step, before the stack has anything of Lictor.
-func (a *account) keepRevisions(guide page) {
+// keepRevisions takes the first step for running services, before they have anything of Lictor.
+func (a *account) keepRevisions(steps page) {
 	for _, name := range []string{"api", "web"} {
-		a.patchService(name, guide.block("+  skip_destroy"))
+		a.patchService(name, steps.block("+  skip_destroy"))
 	}
 	a.run("skip_destroy is applied alone", "terraform -chdir="+a.path("shop")+" apply")
 }
 
-// joinWebAndAPI edits the team's stack as the guide says.
-func (a *account) joinWebAndAPI(guide page) {
-	a.write("shop/mesh.tf", guide.block(`module "mesh"`))
+// joinWebAndAPI edits the team's stack as the steps say. mesh is the expression for the servers' output.
+func (a *account) joinWebAndAPI(guide, steps page, mesh string) {
+	block, _, _ := strings.Cut(guide.block(`module "mesh"`), entriesBegin)
+	// The team's services log to Splunk.
+	block = strings.Replace(block, mesh, fmt.Sprintf("merge(%s, { sidecar_log_group = %[1]s.log_group })", mesh), 1)
+	a.write("shop/mesh.tf", block+entriesBegin+steps.block(`file("web.json")`)+"  }\n}\n")
+	a.write(servicesFile, "owner: shop\nservices:\n"+steps.block("calls: [api]"))
+	a.write("shop/mesh/proxy-defaults.hcl", "Kind = \"proxy-defaults\"\nName = \"global\"\nConfig = { cloudwatch_metrics = true }\n")
+
 	for _, name := range []string{"api", "web"} {
-		a.patchService(name, guide.block("+  tags"))
-		a.failOnRollback(guide, name)
-		a.writeProtocol(guide, name)
+		a.patchService(name, steps.block("+  tags"))
+		a.failOnRollback(steps, name)
 	}
-	a.patchService("web", guide.block("load_balancer {"))
-	for _, name := range []string{"mesh/proxy-defaults/global.hcl", "mesh/service-intentions/api.hcl"} {
-		a.write("shop/"+name, guide.block("# "+name))
-	}
+	a.patchService("web", steps.block("load_balancer {"))
 }
 
-// failOnRollback gives a service the guide's postcondition. The team's services wait for a steady state already.
-func (a *account) failOnRollback(guide page, name string) {
-	_, lines, _ := strings.Cut(strings.ReplaceAll(guide.block("postcondition"), "api", name), "{\n")
+// failOnRollback gives a service the steps' postcondition. The team's services wait for a steady state already.
+func (a *account) failOnRollback(steps page, name string) {
+	_, lines, _ := strings.Cut(strings.ReplaceAll(steps.block("postcondition"), "api", name), "{\n")
 	lines = strings.TrimSuffix(lines, "}\n")
 	file := "shop/" + name + ".tf"
 	a.write(file, strings.Replace(a.read(file), "  wait_for_steady_state = true\n", lines, 1))
 }
 
-func (a *account) writeProtocol(guide page, name string) {
-	a.write("shop/mesh/service-defaults/"+name+".hcl", strings.ReplaceAll(guide.block("# mesh/service-defaults/api.hcl"), "api", name))
+// addService gives a service a line in the services file, and an entry in the module mesh.
+func (a *account) addService(line, entry string) {
+	a.write(servicesFile, a.read(servicesFile)+line)
+	a.replace("shop/mesh.tf", entriesBegin, entriesBegin+entry)
 }
 
-var entryOfAPI = regexp.MustCompile(`(?m)^ +api = .*\n`)
-
-// joinLikeAPI gives a service a copy of the entry and the protocol of api, and applies a diff for api to its resources.
-func (a *account) joinLikeAPI(guide page, name, diff string) {
-	a.write("shop/mesh.tf", entryOfAPI.ReplaceAllStringFunc(a.read("shop/mesh.tf"), func(entry string) string {
-		return entry + strings.ReplaceAll(entry, "api", name)
-	}))
+// joinLikeAPI gives a service a line and a copy of the entry of api, and applies a diff for api to its resources.
+func (a *account) joinLikeAPI(name, line, diff string) {
+	a.addService(line, strings.ReplaceAll(a.line("shop/mesh.tf", " api = "), "api", name))
 	a.patchService(name, diff)
-	a.writeProtocol(guide, name)
+}
+
+// line returns the first line of a file on the laptop that contains a text.
+func (a *account) line(name, text string) string {
+	a.t.Helper()
+	for line := range strings.Lines(a.read(name)) {
+		if strings.Contains(line, text) {
+			return line
+		}
+	}
+	a.t.Fatalf("%s has no %q", name, text)
+	return ""
 }
 
 // patch applies a diff without line numbers, in which each added line follows the line before it, or replaces that.

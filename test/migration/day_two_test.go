@@ -3,9 +3,11 @@
 package migration
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,16 +26,18 @@ import (
 // badRevision is what a broken application returns as its revision.
 const badRevision = "bad"
 
-// dayTwo is a mesh with its config entries in the operator's directory mesh.
+// dayTwo is a moved mesh, with its config entries and its services file in the operator's directory mesh.
 type dayTwo struct {
 	*harness.System
-	page    page
-	names   map[string]string   // services, by host name
-	sources map[string][]string // allowed callers, by service
-	speaks  map[string]string   // protocols, by service
+	page     page
+	names    map[string]string   // written names: services, by host name
+	sources  map[string][]string // written intentions: allowed callers, by service
+	speaks   map[string]string   // written protocols, by service
+	lines    map[string]string   // of the services file, by service
+	settings string              // the path of a file for lictor task-definition -config
 }
 
-// The steps of docs/ecs/day-two.md under constant calls.
+// The steps of docs/ecs/day-two.md after a move, under constant calls.
 func TestDayTwo(t *testing.T) {
 	tier.In(t, "release:migration")
 	harness.Need(t, "socat")
@@ -43,8 +47,10 @@ func TestDayTwo(t *testing.T) {
 		page: openPage(t, "ecs/day-two.md",
 			"lictor connect ", "", "lictor apply -prune", "lictor apply -yes -prune", "terraform apply\n", ""),
 		names: map[string]string{"stock": "stock"}, sources: map[string][]string{"stock": {"web"}},
-		speaks: map[string]string{"web": "http", "stock": "http"},
+		speaks: map[string]string{"web": "http", "stock": "http"}, lines: map[string]string{},
+		settings: filepath.Join(t.TempDir(), "lictor.json"),
 	}
+	harness.Must(t, os.WriteFile(d.settings, []byte(`{"proxy": "envoy"}`), 0o600))
 	web := moved("web", 8080, "stock")
 	web.Flags = []string{"-proxy=envoy"}
 	d.Start(t, web, moved("stock", 8080))
@@ -58,11 +64,12 @@ func TestDayTwo(t *testing.T) {
 	}()
 
 	d.addMail(t)
-	d.startCalling(t, "web", "mail")
+	d.setCalls(t, "mail")
+	d.deployWeb(t, "stock", "mail")
 	d.rollBackMail(t)
-	d.addCall(t, "stock", "mail") // its first name port
+	d.renameMail(t)
+	d.removeMail(t)
 	d.renameStock(t)
-	d.removeStock(t)
 
 	if bypassing := d.Calls().Where(func(c workload.Call) bool { return !c.Failed() && !c.InMesh() }); len(bypassing) > 0 {
 		t.Errorf("%d calls bypass the mesh, want none; the first is %+v", len(bypassing), bypassing[0])
@@ -97,31 +104,29 @@ func (d *dayTwo) create(t *testing.T, spec harness.ServiceSpec) {
 	service.AwaitSteady(t)
 }
 
+// addMail writes the first services file, which lists the moved stock in order to call it.
 func (d *dayTwo) addMail(t *testing.T) {
-	d.sources["stock"] = append(d.sources["stock"], "mail")
-	d.sources["mail"] = []string{"web"}
-	d.names["mail"] = "mail"
-	d.writeFiles(t)
-	const missing = "the protocol of mail is not set"
-	if plan := d.Laptop("operator").Run("lictor apply -yes -new mail mesh"); plan.Exit != 1 || !strings.Contains(plan.Stdout, missing) {
-		t.Fatalf("the plan without a protocol: %v\nwant a stop with %q", plan, missing)
-	}
+	d.lines["stock"] = "{ protocol: http, port: 8080 }"
+	d.add(t, "mail")
+}
 
-	d.speaks["mail"] = "http"
-	if result := d.typePage(t, "-new mail"); strings.Contains(result.Stderr, "Warning") {
+// add applies the line of a service that calls stock, and deploys it with the ports and the rollback that the file gives it.
+func (d *dayTwo) add(t *testing.T, name string) {
+	d.lines[name] = "{ protocol: http, port: 9090, calls: [stock] }"
+	if result := d.apply(t); name == "mail" && strings.Contains(result.Stderr, "Warning") {
 		t.Errorf("adding a service: %v\nwant no warning", result)
 	}
-	mail := moved("mail", 9090, "stock")
-	mail.Flags = []string{"-proxy=envoy"}
-	d.create(t, mail)
-	d.awaitCalls(t, "mail", "stock", "stock")
+	spec := moved(name, 9090, "stock")
+	spec.ConfigFile = d.settings
+	spec.Flags = append(d.ServerFlags(), "-services-file="+filepath.Join(d.Laptop("operator").Dir, "mesh/services.yaml"))
+	d.create(t, spec)
+	d.awaitCalls(t, name, "stock", "stock")
 }
 
 func (d *dayTwo) rollBackMail(t *testing.T) {
 	mail := d.Service("mail")
 	began := time.Now()
 	mail.Deploy(t, func(spec *harness.ServiceSpec) {
-		spec.Flags = append(spec.Flags, "-rollback")
 		spec.Environment["BROKEN"] = "1"
 		spec.Environment["REVISION"] = badRevision
 	})
@@ -131,108 +136,142 @@ func (d *dayTwo) rollBackMail(t *testing.T) {
 		time.Since(began).Round(time.Second), len(d.Calls().Where(workload.Call.Failed)))
 }
 
-func (d *dayTwo) addCall(t *testing.T, from, to string) {
-	d.sources[to] = append(d.sources[to], from)
+// setCalls applies the line of web, which has only the calls that it did not make before the move.
+func (d *dayTwo) setCalls(t *testing.T, calls ...string) {
+	d.lines["web"] = "{ calls: [" + strings.Join(calls, ", ") + "] }"
 	d.apply(t)
-	d.startCalling(t, from, to)
 }
 
-func (d *dayTwo) startCalling(t *testing.T, from, to string) {
-	calls := load(to)
-	calls.Rate = 10 // a verdict needs some calls
-	d.Service(from).Deploy(t, func(spec *harness.ServiceSpec) { spec.Calls = append(spec.Calls, calls) })
-	d.Service(from).AwaitSteady(t)
-	d.awaitCalls(t, from, to, to)
+// deployWeb deploys code that calls some services, by their names.
+func (d *dayTwo) deployWeb(t *testing.T, calls ...string) {
+	d.Service("web").Deploy(t, func(spec *harness.ServiceSpec) {
+		spec.Calls = nil
+		for _, to := range calls {
+			called := load(to)
+			called.Rate = 10 // a verdict needs some calls
+			spec.Calls = append(spec.Calls, called)
+		}
+	})
+	d.Service("web").AwaitSteady(t)
+	for _, to := range calls {
+		d.awaitCalls(t, "web", to, cmp.Or(d.names[to], to))
+	}
 }
 
-func (d *dayTwo) renameStock(t *testing.T) {
+func (d *dayTwo) renameMail(t *testing.T) {
 	now := time.Now()
 	d.awaitLastCall(t, "advances, although web keeps its connection", now.Before)
+	d.lines["web"] = "{ calls: [mail, post] }"
+	d.add(t, "post")
+	d.deployWeb(t, "stock", "post")
+}
 
+// removeMail also removes post, so that stock can leave the services file.
+func (d *dayTwo) removeMail(t *testing.T) {
+	d.awaitLastCall(t, "has not advanced for 30 s", func(last time.Time) bool { return time.Since(last) > 30*time.Second })
+	d.stop(t, "mail")
+	d.deployWeb(t, "stock")
+	d.stop(t, "post")
+
+	clear(d.lines)
+	d.lines["web"] = "{}"
+	d.awaitPlan(t)
+	d.apply(t)
+	d.checkRemoved(t, "mail")
+	d.checkRemoved(t, "post")
+	d.awaitCalls(t, "web", "stock", "stock")
+}
+
+// renameStock takes the steps of docs/operate/move.md for a moved service that keeps its host name.
+func (d *dayTwo) renameStock(t *testing.T) {
 	d.sources["inventory"] = d.sources["stock"]
 	d.speaks["inventory"] = d.speaks["stock"]
-	d.sources["mail"] = append(d.sources["mail"], "inventory")
 	d.apply(t)
-	d.create(t, moved("inventory", 8080, "mail"))
-	d.awaitCalls(t, "inventory", "mail", "mail")
+	d.create(t, moved("inventory", 8080))
 
 	d.names["stock"] = "inventory"
 	result := d.apply(t)
 	if strings.Contains(result.Stdout, "\n! ") || strings.Contains(result.Stderr, "calls from") {
 		t.Fatalf("the rename: %v\nwant no stop, and no warning about calls", result)
 	}
+	d.deployWeb(t, "stock")
 
-	callers := d.sources["stock"]
-	for _, caller := range callers {
-		d.Service(caller).Deploy(t, func(*harness.ServiceSpec) {})
-	}
-	for _, caller := range callers {
-		d.Service(caller).AwaitSteady(t)
-		d.awaitCalls(t, caller, "stock", "inventory")
-	}
+	d.stop(t, "stock")
+	delete(d.sources, "stock")
+	delete(d.speaks, "stock")
+	d.awaitPlan(t)
+	d.apply(t)
+	d.awaitCalls(t, "web", "stock", "inventory")
+	d.checkRemoved(t, "stock")
 }
 
-func (d *dayTwo) removeStock(t *testing.T) {
-	d.awaitLastCall(t, "has not advanced for 30 s", func(last time.Time) bool { return time.Since(last) > 30*time.Second })
-	tasks := d.Service("stock").Tasks()
-	d.Service("stock").Update(t, &ecs.UpdateServiceInput{DesiredCount: new(int32(0))}) // the local ECS cannot delete a service
+func (d *dayTwo) stop(t *testing.T, name string) {
+	tasks := d.Service(name).Tasks()
+	d.Service(name).Update(t, &ecs.UpdateServiceInput{DesiredCount: new(int32(0))}) // the local ECS cannot delete a service
 	for _, task := range tasks {
 		task.AwaitStopped(t)
 	}
+}
 
-	delete(d.sources, "stock")
-	delete(d.speaks, "stock")
-	d.sources["mail"] = slices.DeleteFunc(d.sources["mail"], func(caller string) bool { return caller == "stock" })
-	d.apply(t)
-	for _, caller := range d.sources["inventory"] {
-		d.awaitCalls(t, caller, "stock", "inventory")
-	}
-
+func (d *dayTwo) checkRemoved(t *testing.T, name string) {
+	t.Helper()
 	const listAll = "consul catalog services; consul intention list; consul config list -kind service-intentions; consul acl token list"
-	if left := runAs(t, d.System, "admin", listAll); strings.Contains(left, "stock") {
-		t.Errorf("stock is removed, and the servers still have\n%s", left)
+	if left := runAs(t, d.System, "admin", listAll); strings.Contains(left, name) {
+		t.Errorf("%s is removed, and the servers still have\n%s", name, left)
 	}
 	runAs(t, d.System, "operator", "consul intention status")
 }
 
-// awaitLastCall waits until the column Last matches for both callers of stock.
+// awaitLastCall waits until the column Last matches for the calls of web to mail.
 func (d *dayTwo) awaitLastCall(t *testing.T, what string, match func(time.Time) bool) {
 	t.Helper()
 	const lastColumn = 7
-	harness.Await(t, "the last call to stock "+what, func() error {
+	harness.Await(t, "the last call to mail "+what, func() error {
 		result := d.Laptop("operator").Run(d.page.commands(t, "observed"))
-		matches := 0
 		for line := range strings.Lines(result.Stdout) {
 			fields := strings.Fields(line)
-			if len(fields) <= lastColumn || fields[1] != "stock" {
+			if len(fields) <= lastColumn || fields[1] != "mail" {
 				continue
 			}
 			last, err := time.Parse(time.RFC3339, fields[lastColumn])
 			if err == nil && match(last) {
-				matches++
+				return nil
 			}
 		}
-		if matches != 2 {
-			return errors.New(result.String())
-		}
-		return nil
+		return errors.New(result.String())
 	})
 }
 
-func (d *dayTwo) apply(t *testing.T) harness.Result {
-	t.Helper()
-	return d.typePage(t, "lictor apply")
-}
+const planOnly = "lictor apply -plan -prune mesh"
 
-// typePage writes the files, and runs the page's commands that contain a text.
-func (d *dayTwo) typePage(t *testing.T, with string) harness.Result {
+// awaitPlan writes the files, and waits until the removed calls are so old that the plan does not stop for them.
+func (d *dayTwo) awaitPlan(t *testing.T) {
 	t.Helper()
 	d.writeFiles(t)
-	result := d.Laptop("operator").Run(d.page.commands(t, with))
+	deadline := time.After(10 * time.Minute)
+	for retry := time.Tick(15 * time.Second); ; {
+		result := d.Laptop("operator").Run(planOnly)
+		if result.Exit == 2 {
+			return
+		}
+		select {
+		case <-retry:
+		case <-deadline:
+			t.Fatalf("the plan still stops: %v", result)
+		}
+	}
+}
+
+// apply writes the files, runs the page's command, and checks that a second plan is empty.
+func (d *dayTwo) apply(t *testing.T) harness.Result {
+	t.Helper()
+	d.writeFiles(t)
+	result := d.Laptop("operator").Run(d.page.commands(t, "lictor apply"))
 	if result.Exit != 0 {
-		t.Fatalf("%s: %v", with, result)
+		t.Fatalf("lictor apply: %v", result)
 	}
 	t.Log(result)
+	runAs(t, d.System, "operator", planOnly)
 	return result
 }
 
@@ -248,11 +287,17 @@ func (d *dayTwo) writeFiles(t *testing.T) {
 		harness.Must(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
 
-	var names []object
-	for host, port := range map[string]int{"stock": 8080, "mail": 9090} {
-		if target := d.names[host]; target != "" {
-			names = append(names, object{"Name": host, "Port": port, "Service": target})
+	if len(d.lines) > 0 {
+		text := "owner: import-shop\nservices:\n"
+		for _, name := range slices.Sorted(maps.Keys(d.lines)) {
+			text += "  " + name + ": " + d.lines[name] + "\n"
 		}
+		harness.Must(t, os.WriteFile(filepath.Join(dir, "services.yaml"), []byte(text), 0o600))
+	}
+
+	var names []object
+	for host, target := range d.names {
+		names = append(names, object{"Name": host, "Port": 8080, "Service": target})
 	}
 	write("proxy-defaults.hcl", object{"Kind": "proxy-defaults", "Name": "global", "Names": names})
 	for service, protocol := range d.speaks {

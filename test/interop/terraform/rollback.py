@@ -93,7 +93,7 @@ class Deployments:
 
 
 def guide_service() -> str:
-    blocks = re.findall(r"```hcl\n(.*?)```", Path("docs/start/aws.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```hcl\n(.*?)```", Path("docs/ecs/terraform.md").read_text(), re.DOTALL)
     block, = (b for b in blocks if "postcondition" in b)
     return str(block.replace("  # and what it had before\n", SERVICE))
 

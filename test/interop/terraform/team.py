@@ -22,6 +22,11 @@ module "control_plane" {
   execution_roles     = [aws_iam_role.execution.name, aws_iam_role.reports.name]
   cloud_map_namespace = aws_service_discovery_private_dns_namespace.shop
 }
+
+module "mesh" {
+  mesh     = merge(module.control_plane.mesh, { sidecar_log_group = module.control_plane.mesh.log_group })
+  services = local.services
+}
 """
 
 # A role with managed_policy_arns is listed too.
@@ -39,7 +44,7 @@ resource "aws_iam_role" "mail" {
 NEW_ENTRY = """
 locals {
   new_definitions = { mail = { task = aws_iam_role.mail.arn, execution = aws_iam_role.execution.arn } }
-  new_services    = { mail = { containers = local.server, roles = { task = aws_iam_role.mail.arn } } }
+  new_services    = { mail = { container_definitions = local.server, iam_roles = { task = aws_iam_role.mail.arn } } }
 }
 """
 
@@ -158,7 +163,8 @@ class Team(flow.Example):
             assert sidecar["logConfiguration"]["options"]["awslogs-group"] == "/ecs/lictor/tasks", sidecar
 
     def add_and_remove_entry(self) -> None:
-        own = ["aws_iam_role.mail", 'aws_ecs_task_definition.service["mail"]', 'module.mesh["mail"].aws_iam_role_policy.sidecar["task"]']
+        policy = 'module.mesh.module.sidecar["mail"].aws_iam_role_policy.sidecar["task"]'
+        own = ["aws_iam_role.mail", 'aws_ecs_task_definition.service["mail"]', policy]
         self.write("mail.tf", NEW_ROLE)
         self.write("mail_override.tf", NEW_ENTRY)
         changes = self.plan("a new entry")

@@ -97,13 +97,18 @@ def commit_release(stack: Stack, repository: Path) -> str:
 
 def write_guide(stack: Stack) -> None:
     stack.write("team.tf", (FIXTURES / "team.tf").read_text())
-    for name, port in ("api", 9090), ("web", 8080):
-        container = {"name": name, "image": name + ":1", "readonlyRootFilesystem": True, "portMappings": [{"containerPort": port}]}
+    for name, ports in ("db", [5432]), ("reader", [8080]), ("refresh", []):
+        mappings = [{"containerPort": port} for port in ports]
+        container = {"name": name, "image": name + ":1", "readonlyRootFilesystem": True, "portMappings": mappings}
         stack.write(name + ".json", json.dumps([container]))
 
-    blocks = re.findall(r"```hcl\n(.*?)```", Path("docs/start/aws.md").read_text(), re.DOTALL)
-    blocks = [block for block in blocks if "# and what it had before" not in block]  # parts of the team's own resources
-    text = "\n".join(block for block in blocks if re.search(r"^(module|resource|output) ", block, re.MULTILINE))
+    guide = Path("docs/start/aws.md").read_text()
+    services, = re.findall(r"```yaml\n(.*?)```", guide, re.DOTALL)
+    Path(stack.dir, "mesh").mkdir()
+    stack.write("mesh/services.yaml", services)
+
+    blocks = re.findall(r"```hcl\n(.*?)```", guide, re.DOTALL)
+    text = "\n".join(block for block in blocks if block.startswith("module "))  # team.tf has the team's own resources
     values = {
         "URL": URL,
         "RELEASE": commit_release(stack, Path(stack.dir).with_name("lictor")),
@@ -139,7 +144,7 @@ def check_plans(stack: Stack) -> None:
     stack.terraform("applied", "apply", "tfplan")
 
     # With name_ports the sidecar writes /etc/hosts. That is the team's resource, so the manual leaves the suppression to the team.
-    scan_plan(stack, [*PLANTED_CHECKOV, "CKV_AWS_336 aws_ecs_task_definition.web"])
+    scan_plan(stack, [*PLANTED_CHECKOV, "CKV_AWS_336 aws_ecs_task_definition.reader"])
 
 
 def scan_plan(stack: Stack, want_checkov: list[str]) -> None:

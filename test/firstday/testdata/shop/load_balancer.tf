@@ -5,7 +5,7 @@ resource "aws_security_group" "load_balancer" {
   ingress {
     protocol    = "tcp"
     from_port   = 80
-    to_port     = 81
+    to_port     = 82
     cidr_blocks = ["0.0.0.0/0"]
   }
 

@@ -34,11 +34,11 @@ locals {
   server = [merge(local.worker[0], { portMappings = [{ containerPort = 8080 }] })]
 
   services = merge(local.new_services, {
-    web     = { containers = local.server, roles = { task = aws_iam_role.web.arn }, name_ports = [9090], load_balancer_port = 20080 }
-    api     = { containers = local.server, roles = {} }
-    stock   = { containers = local.server, roles = {} }
-    worker  = { containers = local.worker, roles = {} }
-    reports = { containers = local.server, roles = { task = aws_iam_role.reports.arn } }
+    web     = { container_definitions = local.server, iam_roles = { task = aws_iam_role.web.arn }, load_balancer_port = 20080 }
+    api     = { container_definitions = local.server, iam_roles = {} }
+    stock   = { container_definitions = local.server, iam_roles = {} }
+    worker  = { container_definitions = local.worker, iam_roles = {} }
+    reports = { container_definitions = local.server, iam_roles = { task = aws_iam_role.reports.arn } }
   })
 
   definitions = merge(local.new_definitions, {
@@ -56,7 +56,7 @@ locals {
 resource "aws_ecs_task_definition" "service" {
   for_each              = local.definitions
   family                = each.key
-  container_definitions = module.mesh[each.key].container_definitions
+  container_definitions = module.mesh.services[each.key].container_definitions
   task_role_arn         = each.value.task
   execution_role_arn    = each.value.execution
   network_mode          = "awsvpc"

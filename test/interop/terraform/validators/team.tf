@@ -42,34 +42,40 @@ resource "aws_iam_role" "execution" {
   assume_role_policy = local.trust
 }
 
-resource "aws_iam_role" "api" {
-  name               = "shop-api"
+resource "aws_iam_role" "db" {
+  name               = "shop-db"
   assume_role_policy = local.trust
-  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "api" }
+  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "db" }
 }
 
-resource "aws_ecs_task_definition" "api" {
-  family                = "api"
-  container_definitions = module.mesh["api"].container_definitions
-  task_role_arn         = aws_iam_role.api.arn
+resource "aws_ecs_task_definition" "db" {
+  family                = "db"
+  container_definitions = module.mesh.services["db"].container_definitions
+  task_role_arn         = aws_iam_role.db.arn
   execution_role_arn    = aws_iam_role.execution.arn
   network_mode          = "awsvpc"
   memory                = 512
 }
 
-resource "aws_iam_role" "web" {
-  name               = "shop-web"
+resource "aws_iam_role" "reader" {
+  name               = "shop-reader"
   assume_role_policy = local.trust
-  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "web" }
+  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "reader" }
 }
 
-resource "aws_ecs_task_definition" "web" {
-  family                = "web"
-  container_definitions = module.mesh["web"].container_definitions
-  task_role_arn         = aws_iam_role.web.arn
+resource "aws_ecs_task_definition" "reader" {
+  family                = "reader"
+  container_definitions = module.mesh.services["reader"].container_definitions
+  task_role_arn         = aws_iam_role.reader.arn
   execution_role_arn    = aws_iam_role.execution.arn
   network_mode          = "awsvpc"
   memory                = 512
+}
+
+resource "aws_iam_role" "refresh" {
+  name               = "shop-refresh"
+  assume_role_policy = local.trust
+  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "refresh" }
 }
 
 # The modules suppress the same finding for their own groups. Each scan has to report it here.
