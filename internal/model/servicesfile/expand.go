@@ -21,7 +21,7 @@ type Described struct {
 	*configentry.Entry
 	Written *configentry.Entry // what the directory adds to it, or nil
 	Line    int                // of its service, or of the owner
-	Lines   map[string]int     // of the elements that come from the file, by a path such as Names[3] or Sources[0]
+	Lines   map[string]int     // of the elements that come from the file, by their host name, or a path such as Sources[0]
 }
 
 // Expansion is what a file means, beside the written entries of its directory.
@@ -99,6 +99,7 @@ func (x *expander) table() {
 				x.compareNames(s, written[host], path)
 				continue
 			}
+			d.Lines[host] = s.Line
 			for _, name := range s.names(host, x.scope) {
 				d.Lines[fmt.Sprintf("Names[%d]", len(table))] = s.Line
 				table = append(table, name)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -38,13 +39,15 @@ It usually writes all changes in one transaction. If you change routes together 
 they need, it takes three steps: it allows the new calls, changes the routes, and then denies the old calls.
 Before each step, it waits until the proxies have confirmed the previous step.
 
--prune needs a whole directory, and an owner other than default. Name the owner with -owner, or in the
-file DIR/lictor-owner, which lictor import ecs writes.
+-prune needs a whole directory, and an owner other than default. Name the owner in services.yaml, with
+-owner, or in the file DIR/lictor-owner, which lictor import ecs writes.
 
 Without -force, the command refuses these changes:
 
   - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
-    the name would be withdrawn for a new port. For a service that you are about to create, pass -new.
+    the name would be withdrawn for a new port. A service that you are about to create needs
+    -new only if the command cannot read Service Connect and Cloud Map, or finds its name there.
+  - With services.yaml, a call would be removed that was made in the last five minutes.
   - A running caller would lose the last address of calls that were observed and stay allowed.
   - A service's own host name would lead into the mesh, although its tasks call each other.
   - A host name would be added for a service without a protocol, or would lose the protocol of its service.
@@ -61,10 +64,10 @@ func Apply() *command.Command {
 	var opts applyOptions
 	return &command.Command{
 		Name: "apply", Args: "DIR", Short: "Apply the mesh's configuration from a directory of files",
-		Long: `Each .hcl or .json file in and below DIR holds one config entry, such as the intentions of a service, which
-say who may call it. The command shows what would change and which recent calls would be denied, and asks
-before it writes.`,
-		Usual:   []string{"plan", "yes", "prune", "owner", "new"},
+		Long: `DIR/services.yaml lists your services, and which others each calls. Each .hcl or .json file in and below DIR
+adds one config entry, such as a route. The command shows what would change and which recent calls would be
+denied, and asks before it writes.`,
+		Usual:   []string{"plan", "yes", "prune", "owner"},
 		Details: applyDetails,
 		Flags: func(fs *flag.FlagSet) {
 			opts.flags = fs
@@ -76,9 +79,9 @@ before it writes.`,
 			fs.BoolVar(&opts.prune, "prune", false,
 				"Delete the entries of the directory's owner that no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", sharedOwner,
-				"Mark the written entries with this `name`, unless DIR has a file lictor-owner. For -prune, each directory needs its own")
+				"Mark the written entries with this `name`, unless DIR names its owner in a file. For -prune, each directory needs its own")
 			fs.Var((*command.ListFlag)(&opts.added), "new",
-				"This `service` is new, and nothing calls its host names yet, so add them before it runs. Can be repeated")
+				"This `service` is new, and nothing calls its host names yet. Needed only if AWS cannot show that. Can be repeated")
 			fs.BoolVar(&opts.adopt, "adopt", false,
 				"Mark every entry in DIR with the owner, even if the entry is unchanged or has another owner")
 			fs.DurationVar(&opts.wait, "wait", 30*time.Second,
@@ -110,14 +113,14 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		return fmt.Errorf("-prune needs a directory, since it deletes the entries of all other files: pass the directory of %s, "+
 			"or leave out -prune", dir)
 	}
-	paths, err := listFiles(env, dir, 0)
+	files, err := meshdir.Open(dir, env.Err)
 	if err != nil {
 		return err
 	}
-	if len(paths) == 0 && !opts.prune {
-		return fmt.Errorf("%s has no .hcl or .json files", dir)
+	if files.IsEmpty() && !opts.prune {
+		return fmt.Errorf("%s has no .hcl or .json files, and no services.yaml", dir)
 	}
-	if err := opts.resolveOwner(dir, paths); err != nil {
+	if err := opts.resolveOwner(dir, files); err != nil {
 		return err
 	}
 	s, err := connect(ctx, env, opts.conn)
@@ -125,9 +128,9 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		return err
 	}
 	if opts.prune && opts.owner == sharedOwner {
-		return s.refuseSharedOwner(ctx, dir, paths, opts)
+		return s.refuseSharedOwner(ctx, dir, files, opts)
 	}
-	p, err := s.plan(ctx, paths, opts.planOptions)
+	p, err := s.plan(ctx, files, opts.planOptions)
 	if err != nil {
 		return unchanged(err)
 	}
@@ -182,10 +185,14 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if partial != "" {
 		out.line("", '!', partial)
 	}
+	s.showNamePorts(ctx, p, result)
+	if err := s.checkRemovedCalls(ctx, p, result); err != nil {
+		return unchanged(err)
+	}
+	notes := s.checkNewNames(ctx, p, result, opts.added)
 	breaks := false
 	for i, warning := range explain(changes, result.Warnings) {
 		switch message := result.Warnings[i]; {
-		case opts.added.excuse(message):
 		case message.Breaks:
 			breaks = true
 			out.line("", '!', warning.Error())
@@ -195,7 +202,7 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 			command.Fprintf(env.Err, "Warning: %s\n", warning)
 		}
 	}
-	for _, note := range opts.added.notes(result.Warnings) {
+	for _, note := range notes {
 		command.Fprintf(env.Err, "Note: %s\n", note)
 	}
 	if breaks && opts.planOnly && !opts.force {
@@ -234,11 +241,12 @@ func unchanged(causes ...error) error {
 }
 
 // plan reads the files and the entries of their partitions; with -prune those of all partitions.
-func (s *servers) plan(ctx context.Context, paths []string, opts planOptions) (*plan, error) {
-	files, err := readEntries(paths, s.flags, s.token)
+func (s *servers) plan(ctx context.Context, dir *meshdir.Dir, opts planOptions) (*plan, error) {
+	contents, err := dir.Read(s.flags, s.token)
 	if err != nil {
 		return nil, err
 	}
+	files := fromFiles(contents.Entries)
 	var partitions []string
 	if opts.prune {
 		var filtered bool
@@ -252,7 +260,7 @@ func (s *servers) plan(ctx context.Context, paths []string, opts planOptions) (*
 	}
 	for _, e := range files {
 		for _, warning := range e.converted { // the servers get the converted values
-			command.Fprintf(s.env.Err, "Warning: %s: %s\n", e.file.path, warning)
+			command.Fprintf(s.env.Err, "Warning: %s: %s\n", e.file.Path, warning)
 		}
 		if !slices.Contains(partitions, e.Partition) {
 			partitions = append(partitions, e.Partition)
@@ -267,7 +275,7 @@ func (s *servers) plan(ctx context.Context, paths []string, opts planOptions) (*
 			"use a token that reads all entries, or limit -prune with -partition and -namespace")
 	}
 	s.markShared(ctx, files, stored, opts.owner)
-	return newPlan(files, stored, opts, s.selected)
+	return newPlan(contents, files, stored, opts, s.selected)
 }
 
 // showAdvice prints the settings that the running proxies do not apply. The dry run of the changes lacks the unchanged files, whose

@@ -71,7 +71,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 			s.modeSwitch = fmt.Sprintf("%s switches from enforce to audit mode, inherited from %s: "+onlyExactDenials,
 				describeDestination(d), now)
 			if before[d] != nil && s.wanted != nil {
-				p.opening = append(p.opening, s.wanted.file.path)
+				p.opening = append(p.opening, s.wanted.file.Path)
 			} else if before[d] != nil {
 				p.unenforced = append(p.unenforced, s.stored.String())
 			}
@@ -81,7 +81,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 			s.modeSwitch = describeDestination(d) + " switches from audit to enforce mode: its intentions will apply to mesh calls"
 		}
 		if by := after.auditedBy(d); s.wanted != nil {
-			filed[d], affects[by] = true, append(affects[by], s.wanted.file.path)
+			filed[d], affects[by] = true, append(affects[by], s.wanted.file.Path)
 		}
 	}
 	fileModes := modesOf(files)

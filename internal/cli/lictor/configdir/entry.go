@@ -6,8 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // ownerKey is the key in Meta for the owner of an entry that apply has written. It is no part of files and differences.
@@ -20,29 +21,30 @@ type entry struct {
 	disowned bool   // Meta has the owner "": somebody has removed the owner, which a file can confirm with the same value
 	shared   bool   // of a file: the stored entry keeps its owner; see markShared
 	index    uint64 // ModifyIndex of a stored entry
-	file     *file  // nil for a stored entry
+	marked   bool   // services.yaml contributes to the entry, or did when it was stored
+
+	file *meshdir.File // nil for a stored entry
 
 	converted []string // of a file; see configentry.Write
 }
 
-type entryID struct {
-	scope tenancy.Scope
-	key   string
-}
+type entryID = meshdir.ID
 
-func (e *entry) id() entryID { return entryID{e.Scope, e.Key()} }
-
-func (e *entry) String() string {
-	if !namespaced(e.Kind) && e.Partition != tenancy.DefaultName {
-		return string(e.Kind) + " " + e.Partition + "/" + e.Name
+// fromFiles returns the entries of a directory.
+func fromFiles(files []*meshdir.Entry) []*entry {
+	entries := make([]*entry, len(files))
+	for i, f := range files {
+		e := &entry{Entry: new(*f.Entry), file: f.File, converted: f.Converted}
+		e.Meta = maps.Clone(e.Meta)
+		e.takeOwner()
+		e.marked, entries[i] = f.File.InServices(), e
 	}
-	return string(e.Kind) + " " + e.Destination().String()
+	return entries
 }
 
-// namespaced reports whether entries of a kind belong to a namespace, not to a whole partition.
-func namespaced(kind configentry.Kind) bool {
-	return kind.ScopeFor(tenancy.Scope{Namespace: tenancy.Wildcard}).Namespace == tenancy.Wildcard
-}
+func (e *entry) id() entryID { return meshdir.IDOf(e.Entry) }
+
+func (e *entry) String() string { return meshdir.Title(e.Entry) }
 
 // lacksSecret reports whether the servers have removed the secret of e, since the token may not write it.
 func (e *entry) lacksSecret() bool {
@@ -55,14 +57,23 @@ func (e *entry) lacksSecret() bool {
 // takeOwner moves the owner out of Meta.
 func (e *entry) takeOwner() {
 	owner, set := e.Meta[ownerKey]
-	e.owner, e.disowned = owner, set && owner == ""
+	e.owner, e.marked = servicesfile.Owner(owner)
+	e.disowned = set && owner == ""
 	delete(e.Meta, ownerKey)
 }
 
 // lostOwner reports whether the stored entry e had an owner, and has none now although its file does not say so.
 func (e *entry) lostOwner(file *entry) bool { return e.disowned && !file.disowned }
 
-// ownedBy returns the entry as it is written.
+// storedOwner returns the value of ownerKey for e with an owner.
+func (e *entry) storedOwner(owner string) string {
+	if e.marked {
+		return servicesfile.MarkedOwner(owner)
+	}
+	return owner
+}
+
+// ownedBy returns the entry as it is written, with this value of ownerKey.
 func (e *entry) ownedBy(owner string) *configentry.Entry {
 	out := *e.Entry
 	out.Meta = map[string]string{ownerKey: owner}

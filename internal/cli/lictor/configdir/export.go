@@ -19,6 +19,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/strict"
@@ -111,7 +112,7 @@ func export(ctx context.Context, env *command.Env, dir string, opts exportOption
 	}
 	for _, e := range files {
 		if s.selected(e) {
-			command.Fprintf(env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file.path)
+			command.Fprintf(env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file.Path)
 		}
 	}
 	command.Fprintf(env.Out, "Files in %s: %d written, %d unchanged.\n", dir, written, kept)
@@ -124,13 +125,13 @@ func (s *servers) existingFiles(dir string) (map[entryID]*entry, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	paths, err := listFiles(&command.Env{Err: io.Discard}, dir, 0)
+	d, err := meshdir.Open(dir, io.Discard)
 	if err != nil {
 		return nil, err
 	}
-	entries, err := readEntries(paths, s.flags, s.token)
+	contents, err := d.Read(s.flags, s.token)
 	files := map[entryID]*entry{}
-	for _, e := range entries {
+	for _, e := range fromFiles(contents.Written) {
 		files[e.id()] = e
 	}
 	return files, err
@@ -148,7 +149,7 @@ func (s *servers) writeFile(dir string, e, old *entry, format string) error {
 	}
 	path := ""
 	if old != nil {
-		if path, format = old.file.path, "hcl"; strings.EqualFold(filepath.Ext(path), ".json") {
+		if path, format = old.file.Path, "hcl"; strings.EqualFold(filepath.Ext(path), ".json") {
 			format = "json"
 		}
 	}

@@ -123,13 +123,3 @@ func TestApply_NamespaceOfFlagAndToken(t *testing.T) {
 	c.write("a.hcl", defaults("api", "grpc"))
 	c.run("apply -yes", 0, "~ service-defaults team/api ")
 }
-
-func FuzzErrorAt(f *testing.F) {
-	f.Add(splitter("v1"), `Splits[0].ServiceSubset "v1"`)
-	f.Add(resolver("v1"), `Subsets["v1"]`)
-	f.Fuzz(func(t *testing.T, text, message string) {
-		if err := (&file{path: "f", text: []byte(text)}).errorAt(message); !strings.HasPrefix(err.Error(), "f:") {
-			t.Errorf("errorAt(%q) = %q, want a position", message, err)
-		}
-	})
-}

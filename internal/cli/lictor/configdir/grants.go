@@ -56,7 +56,7 @@ func grantsOf(e *entry) (grants []string, wildcard bool) {
 func filesAbout(files []*entry, d configentry.Service) (paths []string) {
 	for _, f := range files {
 		if f.ServiceIntentions != nil && (d.Covers(destinationOf(f)) || destinationOf(f).Covers(d)) {
-			paths = append(paths, f.file.path)
+			paths = append(paths, f.file.Path)
 		}
 	}
 	return paths

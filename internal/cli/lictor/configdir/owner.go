@@ -13,18 +13,23 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // sharedOwner is the owner of all directories that name none, so its entries are never pruned.
 const sharedOwner = "default"
 
-// resolveOwner sets the owner from the owner file at or above path, if there is one. files are the entries' files at or below path.
-// With -prune it checks that path is a whole directory.
-func (o *applyOptions) resolveOwner(path string, files []string) error {
+// resolveOwner sets the owner from services.yaml, or from the owner file at or above path, if there is one. d is at path. With -prune
+// it checks that path is a whole directory.
+func (o *applyOptions) resolveOwner(path string, d *meshdir.Dir) error {
+	if d.Services != nil {
+		return o.takeOwnerOf(d)
+	}
 	dir, err := realPath(path)
 	if err != nil {
 		return err
@@ -38,6 +43,8 @@ func (o *applyOptions) resolveOwner(path string, files []string) error {
 	case err != nil:
 		return err
 	case owner == "":
+	case hasServices(root):
+		return fmt.Errorf("%s is only a part of %s, whose %s adds to its entries: apply that directory", path, root, servicesfile.Name)
 	case command.IsSet(o.flags, "owner") && o.owner != owner:
 		return fmt.Errorf("%s has the owner %q, but -owner is %q: leave out -owner", filepath.Join(root, lictor.OwnerFile), owner, o.owner)
 	case o.prune && root != dir:
@@ -46,7 +53,30 @@ func (o *applyOptions) resolveOwner(path string, files []string) error {
 	default:
 		o.owner, o.ownerInFile = owner, true
 	}
-	return checkOwnersBelow(path, files, o.owner)
+	return checkOwnersBelow(path, d.Paths, o.owner)
+}
+
+// takeOwnerOf sets the owner from the services.yaml of d.
+func (o *applyOptions) takeOwnerOf(d *meshdir.Dir) error {
+	f, dir := d.Services, filepath.Dir(d.Services.Path)
+	beside, err := lictor.ReadOwner(dir)
+	switch {
+	case err != nil:
+		return err
+	case command.IsSet(o.flags, "owner") && o.owner != f.Owner:
+		return fmt.Errorf("%s:%d: the owner is %q, but -owner is %q: leave out -owner", f.Path, f.OwnerLine, f.Owner, o.owner)
+	case beside != "" && beside != f.Owner:
+		return fmt.Errorf("%s:%d: the owner is %q, but %q in %s: write that owner here", f.Path, f.OwnerLine, f.Owner, beside,
+			filepath.Join(dir, lictor.OwnerFile))
+	}
+	o.owner, o.ownerInFile = f.Owner, true
+	return checkOwnersBelow(dir, d.Paths, o.owner)
+}
+
+// hasServices reports whether dir has a valid services.yaml. Other programs have files of that name too.
+func hasServices(dir string) bool {
+	f, _ := meshdir.ReadServices(dir)
+	return f != nil
 }
 
 // realPath returns the absolute path without symbolic links, whose parents are those of the file itself.
@@ -61,9 +91,12 @@ func realPath(path string) (string, error) {
 	return path, nil
 }
 
-// findOwner returns the nearest directory at or above dir that has an owner file, and that owner. Both are "" if there is none.
+// findOwner returns the nearest directory at or above dir that names its owner, and that owner. Both are "" if there is none.
 func findOwner(dir string) (root, owner string, err error) {
 	for ; ; dir = filepath.Dir(dir) {
+		if f, _ := meshdir.ReadServices(dir); f != nil {
+			return dir, f.Owner, nil
+		}
 		if owner, err := lictor.ReadOwner(dir); err != nil || owner != "" {
 			return dir, owner, err
 		}
@@ -117,7 +150,7 @@ func (s *servers) partOfDirectory(dir string, p *plan) string {
 		}
 		if i := slices.IndexFunc(entries, func(e *entry) bool { return deleted[e.id()] }); i >= 0 {
 			return fmt.Sprintf("the directory is only a part of %s, so -prune deletes %s, which has the file %s",
-				parent, entries[i], entries[i].file.path)
+				parent, entries[i], entries[i].file.Path)
 		}
 	}
 	return ""
@@ -138,20 +171,21 @@ func (s *servers) onlyEntries(dir string) (entries []*entry, ok bool) {
 	seen, visited := map[entryID]bool{}, 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		visited++
-		switch skipped := path != dir && isSkipped(filepath.Base(path)); {
+		switch skipped := path != dir && meshdir.IsSkipped(filepath.Base(path)); {
 		case err != nil:
 			return err
 		case visited > 2*configentry.MaxTxnOps:
 			return errors.New("too many files")
 		case skipped && d.IsDir():
 			return fs.SkipDir
-		case skipped || !d.Type().IsRegular() || !isEntryFile(path):
+		case skipped || !d.Type().IsRegular() || !meshdir.IsEntryFile(path):
 			return nil
 		}
-		e, err := (&file{path: path}).read(s.flags, s.token)
+		read, err := meshdir.ReadEntry(path, s.flags, s.token)
 		if err != nil {
 			return err
 		}
+		e := fromFiles([]*meshdir.Entry{read})[0]
 		if seen[e.id()] {
 			return errors.New("an entry has two files")
 		}
@@ -162,9 +196,9 @@ func (s *servers) onlyEntries(dir string) (entries []*entry, ok bool) {
 }
 
 // refuseSharedOwner returns the error for -prune with sharedOwner. It has the command that gives the entries of files a new owner.
-func (s *servers) refuseSharedOwner(ctx context.Context, dir string, files []string, opts applyOptions) error {
+func (s *servers) refuseSharedOwner(ctx context.Context, dir string, files *meshdir.Dir, opts applyOptions) error {
 	refusal := fmt.Errorf("-prune needs an owner other than %q, which all directories without an owner share", sharedOwner)
-	if len(files) == 0 {
+	if files.IsEmpty() {
 		return unchanged(refusal, fmt.Errorf("%s has no .hcl or .json files: pass the -owner whose entries you want to delete", dir))
 	}
 	p, err := s.plan(ctx, files, planOptions{owner: sharedOwner, adopt: true, prune: true})

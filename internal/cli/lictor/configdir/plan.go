@@ -8,8 +8,11 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/servicesfile"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // step is what a plan does with an entry.
@@ -30,9 +33,9 @@ func (s step) entry() *entry {
 func (s step) written(owner string) *configentry.Entry {
 	switch {
 	case !s.wanted.shared:
-		return s.wanted.ownedBy(owner)
+		return s.wanted.ownedBy(s.wanted.storedOwner(owner))
 	case s.stored != nil && (s.stored.owner != "" || s.stored.disowned):
-		return s.wanted.ownedBy(s.stored.owner)
+		return s.wanted.ownedBy(s.stored.storedOwner(s.stored.owner))
 	}
 	return s.wanted.Entry
 }
@@ -43,6 +46,9 @@ type plan struct {
 	steps []step
 	notes []string
 	drift []string // differences from the files that apply does not remove
+
+	services *servicesfile.File // nil without one
+	scope    tenancy.Scope      // of its services
 
 	// opening has the files that open an explicitly enforced service only because they lack a Mode.
 	opening []string
@@ -58,9 +64,10 @@ type planOptions struct {
 	adopt, prune bool
 }
 
-// newPlan compares files with stored entries. prunable selects the stored entries that the directory is responsible for.
-func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) bool) (*plan, error) {
-	p := &plan{owner: opts.owner}
+// newPlan compares files with stored entries. files are those of contents, and prunable selects the stored entries that the
+// directory is responsible for.
+func newPlan(contents *meshdir.Contents, files, stored []*entry, opts planOptions, prunable func(*entry) bool) (*plan, error) {
+	p := &plan{owner: opts.owner, services: contents.Services, scope: contents.Scope, notes: contents.Denied}
 	left := make(map[entryID]*entry, len(stored))
 	for _, e := range stored {
 		left[e.id()] = e
@@ -78,6 +85,12 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 				p.notes = append(p.notes, fmt.Sprintf("%s stays with the owner %q, whose next apply undoes this change unless its file has it too",
 					wanted, s.stored.owner))
 			}
+		case p.services != nil && p.isAdoptable(s.stored):
+			if s.stored.owner == p.owner && s.stored.marked == wanted.marked && p.equal(s.stored, wanted) {
+				s.verb = configentry.VerbCheck
+			}
+		case wanted.marked && wanted.Kind == configentry.KindProxyDefaults && !opts.adopt:
+			return nil, p.foreignTable(s.stored)
 		case p.equal(s.stored, wanted) && !s.stored.lostOwner(wanted) && (!opts.adopt || s.stored.owner == opts.owner):
 			s.verb = configentry.VerbCheck
 		case s.stored.owner != "" && s.stored.owner != opts.owner && !opts.adopt:
@@ -86,10 +99,11 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 				remedy = "leave it to that owner's directory"
 			}
 			problems = append(problems, fmt.Errorf("%s: %s was applied with -owner %q: %s, or take it over with -adopt",
-				wanted.file.position("Name"), wanted, s.stored.owner, remedy))
+				wanted.file.Position("Name"), wanted, s.stored.owner, remedy))
 		}
 		p.steps = append(p.steps, s)
 	}
+	p.deleteUncalled(contents.Uncalled, left)
 	orphans := slices.DeleteFunc(slices.Clone(stored), func(e *entry) bool {
 		return left[e.id()] == nil || e.owner != opts.owner || !prunable(e)
 	})
@@ -100,6 +114,8 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 			p.steps = append(p.steps, step{verb: configentry.VerbDelete, stored: e})
 			delete(left, e.id())
 		}
+	} else if len(orphans) > 0 && p.services != nil {
+		p.notes = append(p.notes, "these entries have left the directory, and stay in effect until -prune deletes them: "+listEntries(orphans))
 	} else if len(orphans) > 0 && opts.owner != sharedOwner {
 		p.notes = append(p.notes, fmt.Sprintf("some entries of the owner %q have no file in this directory (%d, such as %s); "+
 			"-prune deletes them",
@@ -116,6 +132,9 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 // returns "". p has the steps for the files.
 func (p *plan) describeMissing(files, deleted []*entry) string {
 	keepsAny := slices.ContainsFunc(p.steps, func(s step) bool {
+		if s.wanted == nil {
+			return false
+		}
 		replaces := slices.ContainsFunc(deleted, func(e *entry) bool { return e.Name == s.wanted.Name }) // such as a resolver by a splitter
 		return replaces || s.stored != nil && s.stored.owner == p.owner
 	})
@@ -125,7 +144,7 @@ func (p *plan) describeMissing(files, deleted []*entry) string {
 	switch {
 	case len(files) == 0 && len(deleted) > 0:
 		return "the directory has no .hcl or .json files, so -prune deletes all its entries"
-	case intentions(files) == 0 && intentions(deleted) > 1:
+	case intentions(files) == 0 && p.services == nil && intentions(deleted) > 1:
 		return "the directory has no service-intentions, so -prune deletes all its intentions"
 	case !keepsAny && len(deleted) > 1:
 		return fmt.Sprintf("none of the entries of the owner %q has a file here, as if that were another directory's owner, "+
@@ -198,7 +217,7 @@ func explain(steps []step, messages []configentry.TxnMessage) (all []error) {
 		case s.wanted == nil:
 			all = append(all, fmt.Errorf("deleting %s: %s", s.stored, m.What))
 		default:
-			all = append(all, s.wanted.file.errorAt(m.What))
+			all = append(all, s.wanted.file.ErrorAt(m.What))
 		}
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -138,7 +139,7 @@ func namespacesOf(kind configentry.Kind, all []string) []string {
 	switch {
 	case kind == configentry.KindServiceIntentions:
 		return []string{tenancy.Wildcard}
-	case !namespaced(kind):
+	case !meshdir.Namespaced(kind):
 		return []string{tenancy.DefaultName}
 	}
 	return all

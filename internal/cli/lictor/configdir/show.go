@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // contextLines is how many unchanged lines are shown around a change: enough for the name of a source.
@@ -53,7 +54,7 @@ func (p printer) plan(owner string, changes []step, denied []configentry.DeniedC
 	for _, s := range changes {
 		sign, title := byte('-'), s.entry().String()
 		if s.wanted != nil {
-			if sign, title = '~', fmt.Sprintf("%s (%s)", title, s.wanted.file.path); s.stored == nil {
+			if sign, title = '~', fmt.Sprintf("%s (%s)", title, s.wanted.file); s.stored == nil {
 				sign = '+'
 			}
 		}
@@ -75,6 +76,10 @@ func (p printer) plan(owner string, changes []step, denied []configentry.DeniedC
 		p.line("", sign, title)
 		if sign == '~' && s.stored.owner != owner && !s.wanted.shared {
 			p.line("    ", '~', fmt.Sprintf("owner changes from %q to %q", s.stored.owner, owner))
+		} else if sign == '~' && s.wanted.marked && !s.stored.marked && !s.wanted.shared {
+			p.line("    ", '~', "is now described by "+servicesfile.Name)
+		} else if sign == '~' && !s.wanted.marked && s.stored.marked && !s.wanted.shared {
+			p.line("    ", '~', "is no longer described by "+servicesfile.Name)
 		}
 		if s.modeSwitch != "" {
 			p.line("    ", '!', s.modeSwitch)
