@@ -1,5 +1,5 @@
 # The resources of deploy/terraform/control-plane, whose comments explain them.
-# Levels are indented by one space, since a template of over 51,200 bytes needs a bucket.
+# Indented by one space: over 51,200 bytes need a bucket.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: Lictor servers on Fargate
 
@@ -19,7 +19,7 @@ Parameters:
   Description: It needs DNS support and DNS hostnames. Never change it.
   Type: AWS::EC2::VPC::Id
  Subnets:
-  Description: One in each of at least three availability zones.
+  Description: In at least three availability zones.
   Type: List<AWS::EC2::Subnet::Id>
  ConsulImage:
   Description: From a Lictor release.
@@ -88,7 +88,7 @@ Parameters:
   AllowedPattern: '(arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64})?'
   ConstraintDescription: must be ARNs of IAM roles
  SecondCluster:
-  Description: ARN of another ECS cluster of the mesh, in this account.
+  Description: ARN of another ECS cluster in this account.
   Type: String
   Default: ""
   AllowedPattern: '(arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+)?'
@@ -144,13 +144,13 @@ Parameters:
  Cpu:
   Description: CPU units of each server.
   Type: Number
-  Default: 1024
+  Default: 512
  Memory:
-  Description: Memory of each server, in MiB.
+  Description: MiB of each server.
   Type: Number
-  Default: 2048
+  Default: 1024
  MeshCaArns:
-  Description: Further KMS keys and Private CAs to sign with, separated by commas.
+  Description: Further KMS keys and Private CAs to sign with.
   Type: String
   Default: ""
   AllowedPattern: '(arn:[a-z-]+:(kms:[a-z0-9-]+:[0-9]{12}:key|acm-pca:[a-z0-9-]+:[0-9]{12}:certificate-authority)/[a-z0-9-]+(,\b|$))*'
@@ -162,7 +162,7 @@ Parameters:
   AllowedPattern: '(https?://.+)?'
   ConstraintDescription: must be a URL, such as https://vault.example.com:8200
  ExtraConfig:
-  Description: More agent configuration, as JSON. It must not contain secrets.
+  Description: More agent configuration, as JSON, without secrets.
   Type: String
   Default: "{}"
   AllowedPattern: '\s*\{[\s\S]*\}\s*'
@@ -186,14 +186,14 @@ Parameters:
   Default: "false"
   AllowedValues: ["true", "false"]
  AuditReads:
-  Description: Whether the audit log also records GET requests.
+  Description: Whether to audit GET requests too.
   Type: String
   Default: "false"
   AllowedValues: ["true", "false"]
  AuditReports:
-  Description: Whether the audit log records accepted status reports.
+  Description: Whether to audit accepted status reports.
   Type: String
-  Default: "true"
+  Default: "false"
   AllowedValues: ["true", "false"]
  AlarmActions:
   Description: ARNs that alarms notify, such as SNS topics.
@@ -228,6 +228,12 @@ Rules:
   Assertions:
   - Assert: !Equals [!Ref LoadBalancerCertificate, ""]
     AssertDescription: LoadBalancerCertificate requires LoadBalancerClients.
+ Size:
+  Assertions:
+  - Assert: !Or [!Not [!Equals [!Ref Memory, "1024"]], {"Fn::Contains": [["256", "512"], !Ref Cpu]}]
+    AssertDescription: Cpu needs more Memory.
+  - Assert: !Not [!And [!Equals [!Ref Cpu, "512"], {"Fn::Contains": [["5120", "6144", "7168", "8192"], !Ref Memory]}]]
+    AssertDescription: Memory needs more Cpu.
 
 Conditions:
  HasOneServer: !Equals [!Ref Servers, "1"]
@@ -1035,7 +1041,6 @@ Outputs:
   Value: !Ref CaCert
   Export: {Name: !Sub "${Name}-ca-secret"}
  TaskSecurityGroup:
-  Description: For all tasks of the mesh.
   Value: !Ref TaskGroup
   Export: {Name: !Sub "${Name}-task-security-group"}
  TaskPolicy:
@@ -1043,11 +1048,10 @@ Outputs:
   Value: !Ref TaskPolicy
   Export: {Name: !Sub "${Name}-task-policy"}
  ExecutionPolicy:
-  Description: For the tasks' execution roles.
   Value: !Ref ExecutionPolicy
   Export: {Name: !Sub "${Name}-execution-policy"}
  SecurityGroup:
-  Description: The servers' group, for further rules.
+  Description: The servers' group.
   Value: !Ref ServerGroup
   Export: {Name: !Sub "${Name}-server-security-group"}
  HostedZone:
@@ -1069,6 +1073,5 @@ Outputs:
   Condition: HasLoadBalancer
   Value: !GetAtt LoadBalancer.DNSName
  LoadBalancerZone:
-  Description: For an alias record.
   Condition: HasLoadBalancer
   Value: !GetAtt LoadBalancer.CanonicalHostedZoneID

@@ -62,15 +62,15 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 		parameters      map[string]any
 	}{
 		"defaults":              {},
-		"no reports":            {both: `"audit_reports": false,`},
-		"reads, but no reports": {both: `"audit_reports": false, "audit_reads": true,`},
+		"reports":               {both: `"audit_reports": true,`},
+		"reads, but no reports": {both: `"audit_reads": true,`},
 		"one server behind a load balancer": {
 			`"servers": 1,`, `"load_balancer": {"clients": ["10.1.0.0/16"]},`, map[string]any{"LoadBalancerClients": "10.1.0.0/16"},
 		},
 		"no default": {
 			`"name": "prod", "servers": 5, "datacenter": "west", "domain": "mesh.example", "assign_public_ip": true, "cpu": 2048,
 			"memory": 4096, "clients": ["10.0.0.0/16"], "extra_config": {"log_level": "debug"}, "session_manager": false, "log_days": 7,
-			"audit_days": 90, "audit_reads": true, "alarm_actions": ["arn:a", "arn:b"], "backup_days": 5, "trust_tags": false,
+			"audit_days": 90, "audit_reads": true, "audit_reports": true, "alarm_actions": ["arn:a", "arn:b"], "backup_days": 5, "trust_tags": false,
 			"mesh_ca_arns": ["` + stateKey + `", "` + privateCA + `"], "vault_address": "https://vault.example",
 			"viewers": ["` + role + `v", "` + role + `w"], "operators": ["` + role + `o"], "namespace_operators": {"` + role + `n": ["p/shop"]},
 			"strict": false, "published_consul_ecs": ["` + role + `p"], "controllers": [{"role": "` + role + `c", "cluster": "` + cluster + `d"}],

@@ -1,7 +1,7 @@
 variable "audit_reports" {
   description = "Whether the audit log records the accepted status reports of sidecars and controllers. Denied and failed ones are always recorded."
   type        = bool
-  default     = true
+  default     = false
   nullable    = false
 }
 

@@ -33,6 +33,12 @@ resource "aws_ecs_task_definition" "server" {
       condition     = length(var.roles) == 0 || length(local.controlled) + length(var.controllers) > 0
       error_message = "roles has no effect while controller_clusters and controllers are empty: set it in the module controller."
     }
+
+    # Only the pairs that a default can cause, since AWS adds sizes.
+    precondition {
+      condition     = !(var.cpu > 512 && var.memory == 1024) && !(var.cpu == 512 && var.memory > 4096)
+      error_message = "Fargate has no task with cpu = ${var.cpu} and memory = ${var.memory}. Set both cpu and memory, such as to 1024 and 2048. Their defaults are 512 and 1024."
+    }
   }
 }
 
@@ -89,7 +95,7 @@ resource "aws_ecs_service" "server" {
   # All that a task needs exists before it starts, and until it has stopped.
   depends_on = [
     module.execution, aws_iam_role_policy.server, aws_cloudwatch_log_group.server, aws_cloudwatch_log_group.audit,
-    aws_cloudwatch_log_group.tasks, aws_iam_role_policy_attachment.sidecar,
+    aws_cloudwatch_log_group.tasks, aws_iam_role_policy_attachment.sidecar, data.aws_vpc.checked,
     aws_s3_bucket_server_side_encryption_configuration.state, aws_s3_bucket_versioning.state, aws_s3_bucket_policy.state,
     aws_vpc_security_group_ingress_rule.servers, aws_vpc_security_group_egress_rule.all, aws_lb_listener.api,
     aws_vpc_security_group_ingress_rule.from_load_balancer, aws_vpc_security_group_egress_rule.to_servers,

@@ -3,7 +3,7 @@ data "aws_subnet" "server" {
   id    = var.subnets[count.index]
 }
 
-# tflint-ignore: terraform_unused_declarations # It exists for its postconditions.
+# Terraform reads it during the apply if the VPC is new or changes. The servers wait for it.
 data "aws_vpc" "checked" {
   count = var.check_vpc ? 1 : 0
   id    = var.vpc

@@ -18,6 +18,7 @@ output "mesh" {
     cluster               = local.cluster_tag
     name_ports            = var.name_ports
     task_security_group   = aws_security_group.tasks.id
+    account               = local.account
     region                = local.region
     vpc                   = var.vpc
     ecs_clusters          = concat([for c in local.controlled : c.arn], [for c in var.controllers : c.cluster])

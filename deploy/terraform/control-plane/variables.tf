@@ -219,9 +219,9 @@ variable "vpc" {
 }
 
 variable "check_vpc" {
-  description = "Whether the plan fails unless vpc has the subnets, DNS support and DNS hostnames. It needs ec2:DescribeVpcs and ec2:DescribeVpcAttribute."
+  description = "Whether the plan fails unless vpc has the subnets, DNS support and DNS hostnames. A VPC that the same apply creates or changes is checked before the servers start. It needs ec2:DescribeVpcs and ec2:DescribeVpcAttribute."
   type        = bool
-  default     = false
+  default     = true
   nullable    = false
 }
 
@@ -303,15 +303,15 @@ variable "load_balancer" {
 }
 
 variable "cpu" {
-  description = "CPU units of each server."
+  description = "CPU units of each server. More than 512 need more memory too."
   type        = number
-  default     = 1024
+  default     = 512
 }
 
 variable "memory" {
-  description = "Memory of each server, in MiB."
+  description = "Memory of each server, in MiB. More than 4096 need more cpu too."
   type        = number
-  default     = 2048
+  default     = 1024
 }
 
 variable "secrets" {

@@ -36,8 +36,6 @@ module "control_plane" {
   vpc                  = aws_vpc.main.id
   subnets              = local.subnets
   load_balancer        = { clients = [local.network] }
-  cpu                  = 512
-  memory               = 1024
   consul_image         = "${local.images}/${var.image_prefix}consul:${var.release}"
   consul_ecs_image     = "${local.images}/${var.image_prefix}consul-ecs:${var.release}"
   snapshot_readers     = var.snapshot_readers

@@ -67,7 +67,7 @@ variable "allow_rollback" {
 variable "audit_reports" {
   description = "Passed to the variable of the same name in the control-plane module."
   type        = bool
-  default     = true
+  default     = false
 }
 
 variable "execution_roles" {

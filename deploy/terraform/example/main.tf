@@ -29,12 +29,9 @@ module "control_plane" {
   cluster              = module.cluster.arn
   controller_clusters  = [for arn in concat([module.cluster.arn], module.cluster.other_arns) : { arn = arn }]
   vpc                  = local.vpc
-  check_vpc            = var.subnets != null
   subnets              = local.subnets
   assign_public_ip     = local.assign_public_ip
   servers              = var.servers
-  cpu                  = 512
-  memory               = 1024
   consul_image         = coalesce(var.consul_image, "${local.images}/${var.image_prefix}consul:${var.release}")
   consul_ecs_image     = "${local.images}/${var.image_prefix}consul-ecs:${var.release}"
   snapshot_readers     = var.snapshot_readers

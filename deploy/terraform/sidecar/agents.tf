@@ -13,19 +13,22 @@ locals {
   router_waits   = local.orders_agents && local.router != "" && (local.router_has_log || !local.logs_to_router)
   source_logs    = [local.app_logs, local.router_logs][(local.router_waits || local.router_keeps_metrics) && local.logs_to_router ? 1 : 0]
 
-  waiting_agents = [for c in local.given : c.name if local.orders_agents && (
+  list_router_waits = local.router_waits || local.orders_agents && local.router != "" && local.logs_to_servers
+
+  # What follows has a value for a router that waits, and for one that does not, since container_map must not depend on logs_to_servers.
+  waiting_agents = { for waits in [false, true] : waits => [for c in local.given : c.name if local.orders_agents && (
     contains(local.routers, c.name) || can(regex(local.agent_image, c.image))
-  ) && (local.router_waits || !contains(local.early, c.name))]
+  ) && (waits || !contains(local.early, c.name))] }
 
   # ECS starts a router before the containers that log to it only if the router has no dependencies.
-  after_router = [for c in local.given : c.name if local.router_waits && try(c.logconfiguration.logDriver, "") == "awsfirelens" && !contains(
+  after_router = { for waits in [false, true] : waits => [for c in local.given : c.name if waits && try(c.logconfiguration.logDriver, "") == "awsfirelens" && !contains(
     concat(local.early, [for d in local.dependencies : d.container if d.containername == local.router]), c.name
-  )]
+  )] }
 }
 
 check "log_router" {
   assert {
-    condition     = !local.orders_agents || local.router == "" || local.router_waits
+    condition     = !local.orders_agents || local.router == "" || local.list_router_waits
     error_message = nonsensitive(sensitive("${var.service}: the log router starts before the sidecar, so its first connections bypass the mesh. Give it a logConfiguration of its own, such as awslogs, which the sidecar then uses too."))
   }
 }

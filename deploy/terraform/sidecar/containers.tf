@@ -110,22 +110,23 @@ locals {
     readonlyRootFilesystem = local.read_only
   })
 
-  # What each of the team's containers gains: its entry point at the front, the other lists at the end.
-  additions = [for name in local.names : {
+  # What each of the team's containers gains: its entry point at the front, the other lists at the end. The key is whether the log
+  # router waits.
+  additions = { for waits in [false, true] : waits => [for name in local.names : {
     dependsOn = concat(
-      [for logger in local.after_router : { containerName = local.router, condition = "START" } if logger == name],
-      [for waiter in distinct(concat(local.apps, local.waiting_agents)) : { containerName = local.sidecar.name, condition = "HEALTHY" } if waiter == name],
+      [for logger in local.after_router[waits] : { containerName = local.router, condition = "START" } if logger == name],
+      [for waiter in distinct(concat(local.apps, local.waiting_agents[waits])) : { containerName = local.sidecar.name, condition = "HEALTHY" } if waiter == name],
     )
     mountPoints = [for app, ports in local.traced_ports : merge(local.volume, { readOnly = true }) if app == name]
     entryPoint  = flatten([for app, ports in local.traced_ports : ["/consul/consul-ecs", "app-entrypoint", "-loopback-ports=${join(",", ports)}"] if app == name])
-  }]
-  extended = [for i, c in local.given : {
-    dependsOn   = concat(c.dependson, c.dependencies, local.additions[i].dependsOn)
-    mountPoints = concat(c.mountpoints, local.additions[i].mountPoints)
-    entryPoint  = concat(local.additions[i].entryPoint, c.entrypoint)
-  }]
-  changes = [for i, fields in local.extended : merge(
-    { for key, value in fields : key => value if length(local.additions[i][key]) > 0 },
+  }] }
+  extended = { for waits, added in local.additions : waits => [for i, c in local.given : {
+    dependsOn   = concat(c.dependson, c.dependencies, added[i].dependsOn)
+    mountPoints = concat(c.mountpoints, added[i].mountPoints)
+    entryPoint  = concat(added[i].entryPoint, c.entrypoint)
+  }] }
+  changes = [for i, fields in local.extended[local.list_router_waits] : merge(
+    { for key, value in fields : key => value if length(local.additions[local.list_router_waits][i][key]) > 0 },
     { for key in ["cpu"] : key => local.most_cpu - local.moved_cpu if local.names[i] == local.largest && local.moved_cpu > 0 },
   )]
 
@@ -137,7 +138,7 @@ locals {
     [for c in concat([local.sidecar], [for c in [local.drain] : c if var.drain && local.port != 0]) : merge(
       # tflint-ignore: terraform_empty_list_equality # Some values are numbers or booleans, which have no length.
       { for key, value in c : key => value if value != null && value != [] },
-      { for key, value in { logConfiguration = local.logs } : key => value if length(value) > 0 },
+      { for key, value in { logConfiguration = local.list_logs } : key => value if length(value) > 0 },
     )],
   )
 }

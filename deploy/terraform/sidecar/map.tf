@@ -30,7 +30,7 @@ locals {
 
   # To Docker an empty entry point is not the image's. Version 5 drops an empty list and refuses null; later ones drop only null.
   nothing = contains(flatten([for c in local.given_map : keys(c)]), "portMappings") ? null : []
-  lists   = [for fields in local.extended : { for key, list in fields : key => [local.nothing, list][min(1, length(list))] }]
+  lists   = [for fields in local.extended[local.router_waits] : { for key, list in fields : key => [local.nothing, list][min(1, length(list))] }]
 
   # Only the value depends on the images: the largest container already has the key.
   with_moved_cpu = { for i, key in keys(local.given_map) : key => merge(
@@ -43,7 +43,7 @@ locals {
     local.with_moved_cpu,
     { for i, key in keys(local.given_map) : key => merge(
       local.with_moved_cpu[key],
-      { dependsOn = local.lists[i].dependsOn, dependencies = local.extended[i].dependsOn },
+      { dependsOn = local.lists[i].dependsOn, dependencies = local.extended[local.router_waits][i].dependsOn },
       { for field, source in { entrypoint = "entryPoint", mountPoints = "mountPoints", mount_points = "mountPoints" } : field => local.lists[i][source] if local.trace },
     ) if contains(local.candidates, local.names[i]) || local.orders_agents },
     { for c in concat([local.sidecar], [for c in [local.drain] : c if var.drain && local.may_listen]) : c.name => merge(c, local.overrides, local.log_group, {

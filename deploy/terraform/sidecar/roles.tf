@@ -13,7 +13,8 @@ locals {
     "arn:${local.execution_arn[1]}:ecr:${m[1]}:${m[0]}:repository/${m[2]}"
   ]])
 
-  log_streams = [for group in [local.sidecar_log_group] : "arn:${local.execution_arn[1]}:logs:*:${local.execution_arn[4]}:log-group:${group}:*" if local.has_log_group]
+  log_groups  = concat([for group in [local.sidecar_log_group] : group if local.has_log_group], [for group in [var.mesh.log_group] : group if local.logs_to_servers])
+  log_streams = [for group in local.log_groups : "arn:${local.execution_arn[1]}:logs:*:${local.execution_arn[4]}:log-group:${group}:*"]
 
   statements = {
     task = [{ Action = ["iam:GetRole"], Resource = [try(var.iam_roles.task, "")] }]
@@ -46,6 +47,6 @@ locals {
 check "execution_role" {
   assert {
     condition     = !local.has_shared_policy || local.needs_own_policy
-    error_message = nonsensitive(sensitive("${var.service}: ${local.execution_role} is in execution_roles of the control plane. Once that is applied, remove execution from iam_roles: IAM allows a role only about 12 of these inline policies."))
+    error_message = nonsensitive(sensitive("${var.service}: ${local.execution_role} is in execution_roles of the control plane. Once that is applied, remove execution from iam_roles: IAM allows a role only about 12 of these inline policies.${local.logs_to_servers ? " To keep the sidecar's log where it is, set sidecar_log_group to mesh.log_group." : ""}"))
   }
 }

@@ -14,7 +14,8 @@ variable "mesh" {
     ecs_clusters           = optional(list(string), []) # ARNs of those that have a controller; for the variable cluster
     vpc                    = optional(string)           # of the servers; for the variable vpc
     region                 = optional(string)           # for sidecar_log_group
-    log_group              = optional(string)           # of the control plane; only for a warning
+    log_group              = optional(string)           # of the control plane, for tasks whose execution role is in iam_roles
+    account                = optional(string)           # that has log_group
     execution_roles        = optional(list(string), []) # names of those with its policy; only for a warning
   })
 
@@ -82,7 +83,7 @@ variable "container_map" {
 }
 
 variable "iam_roles" {
-  description = "ARNs of the roles that get an inline policy: task may read its own tags, and execution may read the CA certificate and the sidecar's images, and write to sidecar_log_group. A role that is left out is not changed. List an execution role that services share in execution_roles of the module control-plane instead: IAM allows about 12 of these policies."
+  description = "ARNs of the roles that get an inline policy: task may read its own tags, and execution may read the CA certificate and the sidecar's images, and write the sidecar's log. A role that is left out is not changed. List an execution role that services share in execution_roles of the module control-plane instead: IAM allows about 12 of these policies."
   type        = map(string) # a plan knows its keys before the roles exist
   default     = {}
   nullable    = false
@@ -234,7 +235,7 @@ variable "load_balancer_port_name" {
 }
 
 variable "sidecar_log_group" {
-  description = "Name of an existing CloudWatch log group for the mesh's containers, such as log_group of the control plane's mesh, so that their metrics reach CloudWatch wherever the application logs. Defaults to sidecar_log_group of mesh. Without either they log as the application does, or to a log router's own log group if that keeps the metrics. With none they log as the application does, without a warning."
+  description = "Name of an existing CloudWatch log group for the mesh's containers, so that their metrics reach CloudWatch wherever the application logs. Defaults to sidecar_log_group of mesh, or else to its log_group if container_definitions is set and iam_roles has an execution role of the servers' account. Otherwise they log as the application does, or to a log router's own log group if that keeps the metrics. With none they log as the application does, without a warning."
   type        = string
   default     = null
 

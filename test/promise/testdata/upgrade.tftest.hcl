@@ -7,7 +7,10 @@ mock_provider "aws" {
     defaults = { account_id = "123456789012", arn = "arn:aws:sts::123456789012:assumed-role/admin/kim" }
   }
   mock_data "aws_subnet" {
-    defaults = { owner_id = "123456789012" }
+    defaults = { owner_id = "123456789012", vpc_id = "vpc-1" }
+  }
+  mock_data "aws_vpc" {
+    defaults = { enable_dns_support = true, enable_dns_hostnames = true }
   }
   mock_resource "aws_iam_policy" {
     defaults = { arn = "arn:aws:iam::123456789012:policy/mock" }
