@@ -123,6 +123,7 @@ func (s *nameSearch) addAliases(config *ServiceConnect, p Publisher) (err error)
 		}
 		if namespace == "" {
 			err = cmp.Or(err, fmt.Errorf("the namespace of the ECS service %s is unknown", p.Service))
+			continue
 		}
 		s.add(cmp.Or(endpoint.DiscoveryName, endpoint.PortName)+"."+namespace, p)
 	}
