@@ -52,6 +52,24 @@ func ReadServices(dir string) (*servicesfile.File, error) {
 	return servicesfile.Parse(path, text)
 }
 
+// Root returns the nearest directory at or above dir that has a services.yaml, or else dir. One above dir counts only if it is valid,
+// since other programs have files of that name too.
+func Root(dir string) string {
+	if f, err := ReadServices(dir); f != nil || err != nil {
+		return dir
+	}
+	for parent := dir; ; {
+		current, err := filepath.Abs(parent)
+		if err != nil || current == filepath.Dir(current) {
+			return dir
+		}
+		parent = filepath.Join(parent, "..")
+		if f, _ := ReadServices(parent); f != nil {
+			return parent
+		}
+	}
+}
+
 // list returns the HCL and JSON files at or below path, without hidden ones. It follows symbolic links: with -prune, a
 // file that is overlooked deletes its entry.
 func list(path string, depth int, notes io.Writer) ([]string, error) {

@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -37,7 +38,7 @@ const exportDetails = `From outside the VPC, run lictor connect first. To export
 
 Each entry goes to DIR/KIND/NAME.hcl. Entries outside the default partition and namespace go below
 DIR/PARTITION/NAMESPACE/. The command keeps an existing file if it has the same meaning as the entry, and
-replaces the file otherwise.`
+replaces the file otherwise. It writes nothing that DIR/services.yaml yields, and never changes that file.`
 
 // Export returns lictor export.
 func Export() *command.Command {
@@ -71,7 +72,7 @@ func export(ctx context.Context, env *command.Env, dir string, opts exportOption
 	if err != nil {
 		return err
 	}
-	files, err := s.existingFiles(dir)
+	contents, err := s.existingFiles(dir)
 	if err != nil {
 		return unchanged(err)
 	}
@@ -93,48 +94,106 @@ func export(ctx context.Context, env *command.Env, dir string, opts exportOption
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
+	files, ownFiles := byID(contents.Entries), byID(contents.Written)
 	written, kept := 0, 0
 	for _, e := range stored {
-		old := files[e.id()]
+		described, old := files[e.id()], ownFiles[e.id()]
 		delete(files, e.id())
 		switch {
 		case !s.selected(e):
-		case old != nil && new(plan).equal(e, old) && !e.lostOwner(old):
-			kept++
+		case described != nil && new(plan).equal(e, described) && (old == nil || !e.lostOwner(old)):
+			if old != nil {
+				kept++
+			}
 		case e.lacksSecret() || e.hasSecret() && !opts.secrets:
 			command.Fprintf(env.Err, "Note: skipped %s: it contains a private key, which needs -secrets and a token with mesh:write\n", e)
 		default:
-			if err := s.writeFile(dir, e, old, opts.format); err != nil {
+			changed, err := s.exportEntry(contents, dir, e, old, opts.format)
+			if err != nil {
 				return err
 			}
-			written++
+			if changed {
+				written++
+			}
 		}
 	}
 	for _, e := range files {
 		if s.selected(e) {
-			command.Fprintf(env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file.Path)
+			command.Fprintf(env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file)
 		}
 	}
 	command.Fprintf(env.Out, "Files in %s: %d written, %d unchanged.\n", dir, written, kept)
 	return nil
 }
 
+// exportEntry writes what services.yaml does not yield of e, and reports whether it has written a file. old is the entry's own file, or
+// nil. It never edits services.yaml, which has the team's comments.
+func (s *servers) exportEntry(c *meshdir.Contents, dir string, e, old *entry, format string) (bool, error) {
+	rest, differs, err := remainder(c, e)
+	if err != nil {
+		command.Fprintf(s.env.Err, "Note: skipped %s, which contradicts %s\n", e, err)
+		return false, nil
+	}
+	if differs {
+		command.Fprintf(s.env.Err, "Note: %s lacks something of %s, which the next lictor apply adds\n", e, c.Services.Path)
+	}
+	switch {
+	case rest == nil && old == nil:
+		return false, nil
+	case rest == nil:
+		command.Fprintf(s.env.Out, "Deleted %s: the servers have nothing of it beyond %s.\n", old.file.Path, c.Services.Path)
+		return false, os.Remove(old.file.Path)
+	case differs && old != nil && new(plan).equal(rest, old):
+		return false, nil
+	}
+	return true, s.writeFile(dir, rest, old, format)
+}
+
 func (e *entry) hasSecret() bool { return e.Redacted() != e.Entry }
 
-func (s *servers) existingFiles(dir string) (map[entryID]*entry, error) {
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// existingFiles returns the contents of dir, or of the directory above it that has a services.yaml.
+func (s *servers) existingFiles(dir string) (*meshdir.Contents, error) {
+	root := meshdir.Root(dir)
+	if _, err := os.Stat(root); errors.Is(err, fs.ErrNotExist) {
+		return &meshdir.Contents{}, nil
 	}
-	d, err := meshdir.Open(dir, io.Discard)
+	d, err := meshdir.Open(root, io.Discard)
 	if err != nil {
 		return nil, err
 	}
-	contents, err := d.Read(s.flags, s.token)
-	files := map[entryID]*entry{}
-	for _, e := range fromFiles(contents.Written) {
-		files[e.id()] = e
+	return d.Read(s.flags, s.token)
+}
+
+func byID(entries []*meshdir.Entry) map[entryID]*entry {
+	all := map[entryID]*entry{}
+	for _, e := range fromFiles(entries) {
+		all[e.id()] = e
 	}
-	return files, err
+	return all
+}
+
+// remainder returns what a file has to add to services.yaml for a stored entry, or nil. differs reports whether both together are still
+// not that entry. The error is a contradiction between them.
+func remainder(c *meshdir.Contents, stored *entry) (rest *entry, differs bool, _ error) {
+	if c.Services == nil {
+		return stored, false, nil
+	}
+	var written []servicesfile.Written
+	for _, w := range c.Written {
+		if w.Name == tenancy.Wildcard && meshdir.IDOf(w.Entry) != stored.id() { // it can override a call
+			written = append(written, servicesfile.Written{Entry: w.Entry, Path: w.File.Path})
+		}
+	}
+	if e := c.Services.Remainder(stored.Entry, c.Scope); e != nil {
+		rest = &entry{Entry: e, disowned: stored.disowned}
+		written = append(written, servicesfile.Written{Entry: e, Path: "the servers' entry"})
+	}
+	x, err := c.Services.Expand(c.Scope, written)
+	if err != nil {
+		return nil, true, err
+	}
+	i := slices.IndexFunc(x.Entries, func(d *servicesfile.Described) bool { return meshdir.IDOf(d.Entry) == stored.id() })
+	return rest, i >= 0 && !new(plan).equal(stored, &entry{Entry: x.Entries[i].Entry}), nil
 }
 
 // writeFile replaces the file of old by e, or creates a file if old is nil.
