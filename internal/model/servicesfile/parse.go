@@ -64,6 +64,9 @@ func Parse(path string, text []byte) (*File, error) {
 	for _, s := range f.Services {
 		r.calls(f, s, calls[s])
 	}
+	if len(r.problems) == 0 {
+		r.checkLayout(strings.TrimPrefix(string(text), "\ufeff"))
+	}
 	if len(r.problems) > 0 {
 		return nil, r.err()
 	}

@@ -114,6 +114,8 @@ func TestParse_Invalid(t *testing.T) {
 		"a: {}":               `7: the file has the unknown key "a"`,
 		"\ta: {}":             `7: invalid YAML: the line is indented with a tab`,
 		"  a: { calls: [db }": `7: invalid YAML: `,
+		"  a:\u00a0{}":        `7: the line has a no-break space`,
+		"```":                 `7: invalid YAML: remove the lines with`,
 		"---\nowner: blog":    `a second document`,
 		"# a\u2028b":          `7: readers of YAML take "\u2028" differently`,
 	} {

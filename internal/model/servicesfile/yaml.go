@@ -47,8 +47,11 @@ func (r *reader) err() error {
 	return errors.Join(all...)
 }
 
-// unportable matches a directive, and the characters that end a line only in YAML 1.1.
-var unportable = regexp.MustCompile(`(?m)^%.*|[\x{85}\x{2028}\x{2029}]`)
+// unportable matches a directive, the characters that end a line only for some readers, and those that some refuse.
+var unportable = regexp.MustCompile(`(?m)^%.*|\r([^\n]|\z)|[\x{7f}-\x{9f}\x{2028}\x{2029}\x{feff}]`)
+
+// noBreakSpace matches one outside a comment. YAML takes it for a letter.
+var noBreakSpace = regexp.MustCompile(`(?m)^[^#\n]*\x{a0}`)
 
 // document returns the top node of a text, or nil after a problem.
 func (r *reader) document(raw []byte) *yaml.Node {
@@ -62,6 +65,10 @@ func (r *reader) document(raw []byte) *yaml.Node {
 	}
 	if at := unportable.FindIndex(text); at != nil {
 		r.fail(1+bytes.Count(text[:at[0]], []byte("\n")), "readers of YAML take %+.20q differently: remove it", text[at[0]:at[1]])
+		return nil
+	}
+	if at := noBreakSpace.FindIndex(text); at != nil {
+		r.fail(1+bytes.Count(text[:at[0]], []byte("\n")), "the line has a no-break space, as from a web page: type its spaces again")
 		return nil
 	}
 
@@ -89,9 +96,13 @@ func (r *reader) document(raw []byte) *yaml.Node {
 
 func (r *reader) syntaxError(err *yaml.LoadError, text []byte) {
 	line, message := max(1, err.Mark.Line), err.Message
-	if lines := bytes.Split(text, []byte("\n")); line <= len(lines) && bytes.HasPrefix(bytes.TrimLeft(lines[line-1], " "), []byte("\t")) {
+	lines := strings.Split(string(text), "\n")
+	switch start := strings.TrimLeft(lines[min(line, len(lines))-1], " "); {
+	case strings.HasPrefix(start, "\t"):
 		message = "the line is indented with a tab: use spaces"
-	} else if err.ContextMsg != "" && err.ContextMark.Line > 0 {
+	case strings.HasPrefix(start, "```"):
+		message = "remove the lines with ```, which are Markdown"
+	case err.ContextMsg != "" && err.ContextMark.Line > 0:
 		message += fmt.Sprintf(", %s that begins in line %d", err.ContextMsg, err.ContextMark.Line)
 	}
 	r.fail(line, "invalid YAML: %s", message)
