@@ -64,7 +64,8 @@ func TestDayTwo(t *testing.T) {
 	}()
 
 	d.addMail(t)
-	d.setCalls(t, "mail")
+	d.lines["web"] = "{ calls: [stock, mail] }"
+	d.apply(t)
 	d.deployWeb(t, "stock", "mail")
 	d.rollBackMail(t)
 	d.renameMail(t)
@@ -136,12 +137,6 @@ func (d *dayTwo) rollBackMail(t *testing.T) {
 		time.Since(began).Round(time.Second), len(d.Calls().Where(workload.Call.Failed)))
 }
 
-// setCalls applies the line of web, which has only the calls that it did not make before the move.
-func (d *dayTwo) setCalls(t *testing.T, calls ...string) {
-	d.lines["web"] = "{ calls: [" + strings.Join(calls, ", ") + "] }"
-	d.apply(t)
-}
-
 // deployWeb deploys code that calls some services, by their names.
 func (d *dayTwo) deployWeb(t *testing.T, calls ...string) {
 	d.Service("web").Deploy(t, func(spec *harness.ServiceSpec) {
@@ -161,7 +156,7 @@ func (d *dayTwo) deployWeb(t *testing.T, calls ...string) {
 func (d *dayTwo) renameMail(t *testing.T) {
 	now := time.Now()
 	d.awaitLastCall(t, "advances, although web keeps its connection", now.Before)
-	d.lines["web"] = "{ calls: [mail, post] }"
+	d.lines["web"] = "{ calls: [stock, mail, post] }"
 	d.add(t, "post")
 	d.deployWeb(t, "stock", "post")
 }
