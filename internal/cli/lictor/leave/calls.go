@@ -193,6 +193,8 @@ func (c caller) checkName(n configentry.Name) {
 	case len(remaining) == 0 && usesOtherName:
 		c.note("its file has another name for %s than %s, which %s", d, name, failure)
 	case len(remaining) == 0 && c.isReplaced(d, isOld):
+	case len(remaining) == 0 && c.plan.files.implied[n.Name] && c.plan.files.hasStatedName(n): // that name has its own check
+		c.note("not checked: whether it calls %s, a name that only services.yaml adds, and which %s", name, failure)
 	case len(c.receivers(d)) == 0 && (len(remaining) == 0 || c.mayResolveElsewhere(name)):
 		c.note("not checked: %s, since %s is not among these services", name, d)
 	case slices.ContainsFunc(c.receivers(d), func(s *service) bool { return s.lacksOldPath }): // that service has the problem

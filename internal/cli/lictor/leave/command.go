@@ -31,9 +31,9 @@ const details = `The command starts from the task definitions that the services 
 scale-in until all new tasks are healthy. Then it lets the old tasks stop, callers first. If the command is
 interrupted, run it again in the same directory.
 
-Each DIR holds your files for lictor apply, or the output of lictor export. From these files the command
-learns which service calls which, and checks that each host name will still reach the same service. Without
-DIR, all services that both make and receive calls stop their old tasks at the same time.`
+Each DIR holds your files for lictor apply, such as services.yaml, or the output of lictor export. From these
+files the command learns which service calls which, and checks that each host name will still reach the same
+service. Without DIR, all services that both make and receive calls stop their old tasks at the same time.`
 
 func newCommand(pollInterval time.Duration) *command.Command {
 	o := options{pollInterval: pollInterval}
@@ -65,11 +65,15 @@ neither checks nor changes security groups.`,
 	}
 }
 
-func (o *options) run(ctx context.Context, env *command.Env, dirs []string) error {
+func (o *options) run(ctx context.Context, env *command.Env, paths []string) error {
 	if len(o.clusters) == 0 {
 		return command.UsageErrorf("-cluster is required")
 	}
-	entries, err := readEntries(dirs)
+	dirs, err := openDirs(paths)
+	if err != nil {
+		return err
+	}
+	entries, err := readEntries(dirs, nil) // so that an invalid file fails before the requests to AWS
 	if err != nil {
 		return err
 	}
@@ -93,7 +97,7 @@ func (o *options) run(ctx context.Context, env *command.Env, dirs []string) erro
 		return nil
 	}
 
-	p, err := newPlan(ctx, account, all, entries, o)
+	p, err := newPlan(ctx, account, all, dirs, o)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -39,15 +40,19 @@ type plan struct {
 }
 
 // newPlan writes the new task definitions, and changes nothing in AWS.
-func newPlan(ctx context.Context, a *account, all []*service, files *entries, o *options) (*plan, error) {
-	p := &plan{options: o, files: files, services: filter(all, (*service).inMesh)}
+func newPlan(ctx context.Context, a *account, all []*service, dirs []*meshdir.Dir, o *options) (*plan, error) {
+	p := &plan{options: o, services: filter(all, (*service).inMesh)}
 	if err := a.chooseSources(ctx, p.services, o.revisions); err != nil {
 		return nil, err
 	}
 	if err := checkRevisions(all, o.revisions); err != nil {
 		return nil, err
 	}
-	p.world = newWorld(files, p.services)
+	files, err := readEntries(dirs, p.services)
+	if err != nil {
+		return nil, err
+	}
+	p.files, p.world = files, newWorld(files, p.services)
 	for _, s := range p.services {
 		s.callers = filter(p.services, func(caller *service) bool { return p.mayCall(caller, s) })
 	}
@@ -62,7 +67,7 @@ func newPlan(ctx context.Context, a *account, all []*service, files *entries, o 
 			s.note("its deployment controller is EXTERNAL: the command waits for task sets without the mesh, and does not check them")
 			continue
 		}
-		if err := p.planService(s, files.namesOf(s)); err != nil {
+		if err := p.planService(s, p.usedFirst(s)); err != nil {
 			return nil, fmt.Errorf("service %s: %w", s.name, err)
 		}
 	}
@@ -76,6 +81,26 @@ func newPlan(ctx context.Context, a *account, all []*service, files *entries, o 
 	}
 	a.checkMetrics(ctx, p.services)
 	return p, ctx.Err()
+}
+
+// usedFirst returns the names of a service in the order in which Service Connect gets them, since it has only one for each port: first
+// those that the definition of a caller has, and last those that services.yaml only implies.
+func (p *plan) usedFirst(s *service) []configentry.Name {
+	var words []word
+	for _, caller := range filter(s.callers, func(c *service) bool { return c.source.definition != nil }) {
+		definition, _ := caller.source.definition.withoutMesh() // planService reports the error
+		words = append(words, wordsOf(definition)...)
+	}
+	rank := func(n configentry.Name) int {
+		switch {
+		case slices.ContainsFunc(words, func(w word) bool { return w.address == address{n.Name, n.Port} }):
+			return 0
+		case p.files.implied[n.Name]:
+			return 2
+		}
+		return 1
+	}
+	return slices.SortedStableFunc(slices.Values(p.files.namesOf(s)), func(a, b configentry.Name) int { return rank(a) - rank(b) })
 }
 
 // checkResult finds what works only with the mesh, in the definitions and settings that the new tasks get.

@@ -27,8 +27,8 @@ func (s *service) isAmong(services ...configentry.Service) bool {
 	})
 }
 
-// newWorld returns what the files say about the calls of some services. A file can get its scope from a flag or a token, so it counts in
-// all their partitions, and without a namespace in all their namespaces. In doubt a route applies, so all calls are HTTP through Envoy.
+// newWorld returns what the files say about the calls of some services. A task can get its partition from its token, so an entry counts in
+// all their partitions. In doubt a route applies, so all calls are HTTP through Envoy.
 func newWorld(files *entries, services []*service) *arrival.World {
 	scopes := map[tenancy.Scope]bool{}
 	for _, s := range services {
@@ -40,7 +40,7 @@ func newWorld(files *entries, services []*service) *arrival.World {
 		placed[arrival.KeyOf(defaults.Kind, defaults.Destination())] = defaults
 		for _, file := range files.rules {
 			e := *file
-			e.Scope = inScope(scope, e.Namespace)
+			e.Partition = scope.Partition
 			key := arrival.KeyOf(e.Kind, e.Destination())
 			if e.ServiceIntentions != nil {
 				e.ServiceIntentions = withGrants(placed[key], e.ServiceIntentions, scopes)
@@ -50,10 +50,6 @@ func newWorld(files *entries, services []*service) *arrival.World {
 	}
 	envoy := func(configentry.Service) []string { return []string{callstats.EnvoyProxy} }
 	return arrival.New(arrival.Facts{Entries: slices.Collect(maps.Values(placed)), ProxyKinds: envoy})
-}
-
-func inScope(scope tenancy.Scope, namespace string) tenancy.Scope {
-	return tenancy.Scope{Partition: scope.Partition, Namespace: cmp.Or(tenancy.Fold(namespace), scope.Namespace)}
 }
 
 // withGrants adds the grants and the mode of a file to those of another file for the same service, which may be nil. In doubt a call
@@ -66,15 +62,14 @@ func withGrants(other *configentry.Entry, file *configentry.ServiceIntentions, s
 		merged = other.ServiceIntentions
 	}
 	if merged.Mode != configentry.Audit {
-		merged.Mode = configentry.Mode(strings.ToLower(string(file.Mode)))
+		merged.Mode = file.Mode
 	}
 	for _, source := range file.Sources {
-		if strings.EqualFold(string(source.Action), string(configentry.Deny)) {
+		if source.Action == configentry.Deny {
 			continue
 		}
 		for scope := range scopes {
-			at := inScope(scope, source.Namespace)
-			grant := configentry.Source{Name: source.Name, Namespace: at.Namespace, Partition: at.Partition, Action: configentry.Allow}
+			grant := configentry.Source{Name: source.Name, Namespace: source.Namespace, Partition: scope.Partition, Action: configentry.Allow}
 			merged.Sources = append(merged.Sources, grant)
 		}
 	}
