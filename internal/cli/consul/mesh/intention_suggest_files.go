@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/meshdir"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
@@ -56,14 +58,22 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileSco
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	files := intentionFiles(dir, scope)
+	contents, err := readDirectory(dir, scope)
+	if err != nil {
+		return err
+	}
+	files := intentionFiles(contents)
 	var extended []string
 	for _, e := range s.Entries {
-		text, err := entryText(e.Entry)
+		to := e.Added[0].Destination
+		text, err := omitCalls(contents, e.Entry, files[to].entry)
 		if err != nil {
 			return err
 		}
-		to := e.Added[0].Destination
+		if text == nil {
+			command.Fprintf(warnings, "Note: %s already has the suggested callers of %s: apply it\n", contents.Services.Path, to.String())
+			continue
+		}
 		if path, denial := s.overriddenDenial(files, e.Added); path != "" {
 			command.Fprintf(warnings, "Warning: %s has %s, so the suggestion for %s is not written: apply that file, and suggest again\n",
 				path, denial, to.String())
@@ -78,17 +88,19 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileSco
 					"add the callers of %s by hand, or remove the file\n", path, to.String())
 				continue
 			}
-			// The summary has the observed callers, but not the stored intentions that the file lacks.
-			unlisted := slices.ContainsFunc(added, func(i meshintention.Intention) bool {
-				return !slices.ContainsFunc(e.Added, func(c observed.Call) bool { return c.Source == i.Source() })
-			})
+			unlisted := hasUnobserved(added, e.Added)
 			if len(added) > 0 && !unlisted {
 				extended = append(extended, path)
 			}
 			if unlisted {
 				command.Fprintf(warnings, "Warning: %s exists; review the intentions that are added to it: %s\n", path, summaries(added))
 			}
+		} else if rest := parseIntentions(text, fileScope{}); contents.Services != nil && rest != nil {
+			if added := meshintention.All(rest); hasUnobserved(added, e.Added) { // such as a call that was deleted, but not applied yet
+				command.Fprintf(warnings, "Warning: %s is new; review the intentions that are added to it: %s\n", path, summaries(added))
+			}
 		}
+		adviseCalls(warnings, contents, e.Added)
 		if err := atomicfile.Write(path, 0o644, false, bytes.NewReader(text)); err != nil {
 			return err
 		}
@@ -160,23 +172,81 @@ type intentionFile struct {
 	entry *configentry.Entry
 }
 
-// intentionFiles returns the readable service-intentions below dir, by their destination in lower case.
-func intentionFiles(dir string, scope fileScope) map[configentry.Service]intentionFile {
-	found, files := map[configentry.Service]intentionFile{}, os.DirFS(dir)
-	_ = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
-		hidden, extension := path != "." && strings.HasPrefix(d.Name(), "."), strings.ToLower(filepath.Ext(path))
-		if hidden && d.IsDir() {
-			return fs.SkipDir
+// readDirectory returns the contents of dir, or of the directory above it that has a services.yaml. Without that file it skips invalid
+// entries, since the suggestion does not depend on them.
+func readDirectory(dir string, scope fileScope) (*meshdir.Contents, error) {
+	d, err := meshdir.Open(meshdir.Root(dir), io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	contents, err := d.Read(scope.flags, scope.token)
+	if d.Services == nil {
+		return contents, nil
+	}
+	return contents, err
+}
+
+// intentionFiles returns the written service-intentions, by their destination in lower case.
+func intentionFiles(c *meshdir.Contents) map[configentry.Service]intentionFile {
+	found := map[configentry.Service]intentionFile{}
+	for _, e := range c.Written {
+		if e.ServiceIntentions != nil {
+			found[e.Destination().Folded()] = intentionFile{e.File.Path, e.Entry}
 		}
-		if err == nil && !hidden && (extension == ".hcl" || extension == ".json") {
-			text, _ := fs.ReadFile(files, path)
-			if e := parseIntentions(text, scope); e != nil {
-				found[configentry.Service{Name: tenancy.Fold(e.Name), Scope: e.Scope}] = intentionFile{filepath.Join(dir, path), e}
-			}
-		}
-		return nil
-	})
+	}
 	return found
+}
+
+// omitCalls returns the text of a suggested entry without the sources that services.yaml yields, unless its own file has them too. own
+// can be nil. The text is nil if nothing is left.
+func omitCalls(c *meshdir.Contents, suggested map[string]any, own *configentry.Entry) ([]byte, error) {
+	text, err := entryText(suggested)
+	complete := parseIntentions(text, fileScope{})
+	if err != nil || c.Services == nil || complete == nil {
+		return text, err
+	}
+	rest := c.Services.Remainder(complete, c.Scope)
+	if rest == nil {
+		return nil, nil
+	}
+	rest = new(rest.WithoutWritten())
+	rest.ServiceIntentions = new(*rest.ServiceIntentions)
+	kept := rest.ServiceIntentions.Sources
+	rest.ServiceIntentions.Sources = slices.DeleteFunc(slices.Clone(complete.ServiceIntentions.Sources), func(s configentry.Source) bool {
+		isKept := slices.ContainsFunc(kept, func(k configentry.Source) bool { return reflect.DeepEqual(k, s) })
+		return !isKept && (own == nil || own.Source(s.Service()) == nil)
+	})
+
+	var object map[string]any
+	if text, err = json.Marshal(rest); err == nil {
+		err = json.Unmarshal(text, &object)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return entryText(object)
+}
+
+// adviseCalls names the suggested calls that one word in services.yaml would describe. Only then does the caller get their ports.
+func adviseCalls(w io.Writer, c *meshdir.Contents, calls []observed.Call) {
+	for _, call := range calls {
+		if c.Services == nil || call.Source.Scope != c.Scope || call.Source.Peer != "" || call.Destination.Scope != c.Scope {
+			continue
+		}
+		from, to := c.Services.Service(call.Source.Name), c.Services.Service(call.Destination.Name)
+		if from != nil && to != nil && to.Protocol != "" && !slices.Contains(from.Calls, to.Name) {
+			command.Fprintf(w, "Note: %s:%d: in place of the written source, add %s to the calls of %s, which also gives it the ports\n",
+				c.Services.Path, from.Line, to.Name, from.Name)
+		}
+	}
+}
+
+// hasUnobserved reports whether some of the added intentions are not for these calls. The summary has the observed callers, but not the
+// stored intentions that the files lack.
+func hasUnobserved(added []meshintention.Intention, calls []observed.Call) bool {
+	return slices.ContainsFunc(added, func(i meshintention.Intention) bool {
+		return !slices.ContainsFunc(calls, func(c observed.Call) bool { return c.Source == i.Source() })
+	})
 }
 
 // parseIntentions returns the normalized service-intentions in a file without their owner, nil for any other text.
