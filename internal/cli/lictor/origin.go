@@ -6,6 +6,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // Origin describes the ECS service from which a service was imported. lictor import ecs records it in the Meta of the
@@ -51,7 +52,7 @@ func ParseOrigin(meta map[string]string) (o Origin, ok bool) {
 	if o.Names, err = strconv.Atoi(meta[OriginNamesKey]); err != nil {
 		o.Names = 1 // without a number, the switch must not count as done
 	}
-	o.Owner = meta[configentry.OwnerKey]
+	o.Owner, _ = servicesfile.Owner(meta[configentry.OwnerKey])
 	o.LoadBalanced = meta[originLoadBalanced] == "true"
 	for text := range strings.SplitSeq(meta[originIngressPorts], ",") {
 		if port, err := strconv.Atoi(text); err == nil {

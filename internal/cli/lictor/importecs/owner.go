@@ -2,10 +2,13 @@ package importecs
 
 import (
 	"cmp"
+	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 const (
@@ -15,10 +18,17 @@ const (
 
 // directoryOwner returns the owner of mesh/: a new one, or with -add that of its file. It is "" in a directory of 0.7.0, which has none.
 func directoryOwner(opts options) (string, error) {
-	if opts.add {
-		return lictor.ReadOwner(filepath.Join(opts.out, "mesh"))
+	if !opts.add {
+		return lictor.NewOwner("import"), nil
 	}
-	return lictor.NewOwner("import"), nil
+	// A move applies names/ later than mesh/, but services.yaml ties the name table to mesh/.
+	mesh := filepath.Join(opts.out, "mesh")
+	if _, err := os.Lstat(filepath.Join(mesh, servicesfile.Name)); err == nil {
+		return "", fmt.Errorf("%s has a %s, so the name table cannot be applied separately: import the other services into a new directory, "+
+			"with -only in place of -add. Then copy its entries into %[1]s, and at the switch add its Names there; "+
+			"see docs/reference/names.md#a-move-beside-servicesyaml", mesh, servicesfile.Name)
+	}
+	return lictor.ReadOwner(mesh)
 }
 
 // namesOwner is another owner than that of mesh/, or pruning one directory would delete the entries of the other.

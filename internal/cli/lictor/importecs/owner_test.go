@@ -1,6 +1,7 @@
 package importecs
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,5 +46,20 @@ func TestAdd_DirectoryWithoutOwner(t *testing.T) {
 		if filepath.Base(name) == "lictor-owner" {
 			t.Errorf("-add writes %s, want the directory to keep its owner", name)
 		}
+	}
+}
+
+func TestAdd_DirectoryWithServicesFile(t *testing.T) {
+	d := newOutput(t)
+	d.run(shop, "-only web")
+	text := "owner: " + d.files()["mesh/lictor-owner"] + "services:\n  web: {}\n"
+	if err := os.WriteFile(filepath.Join(d.path, "mesh", "services.yaml"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	before := d.files()
+	got := d.try(shop, "-add")
+	clitest.Contains(t, "stderr", got.Err, "import the other services into a new directory")
+	if got.Code != 1 || !maps.Equal(d.files(), before) {
+		t.Errorf("-add exits with %d, want 1 and unchanged files", got.Code)
 	}
 }

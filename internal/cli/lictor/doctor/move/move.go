@@ -27,6 +27,7 @@ type moveState struct {
 	routes     []*configentry.Entry // and the service-defaults, which have their protocols
 	table      configentry.ProxyDefaults
 	tableIndex uint64 // of the last change of table
+	tableOwner string // as it is stored
 	observed   observed.List
 	mesh       *arrival.World // of all the above
 	network    network
@@ -98,6 +99,7 @@ func newState(f *facts.Facts) *moveState {
 	state := &moveState{intentions: read.Entries[configentry.KindServiceIntentions], observed: read.Observed, now: read.Time}
 	for _, e := range read.Entries[configentry.KindProxyDefaults] {
 		state.table, state.tableIndex = *e.ProxyDefaults, e.ModifyIndex
+		state.tableOwner = e.Meta[configentry.OwnerKey]
 	}
 	for _, kind := range facts.RouteKinds {
 		state.routes = append(state.routes, read.Entries[kind]...)

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -27,7 +28,11 @@ const (
 // applyMesh returns the command that applies the directory of s. The owner makes it fail in the directory of another import.
 func (s *movingService) applyMesh() string { return lictor.ApplyCommand(s.origin.Owner, "mesh") }
 
-func (s *movingService) applyNames() string {
+// applyNames returns the step that adds the names of s to the table.
+func (m *moveState) applyNames(s *movingService) string {
+	if owner, hasServicesFile := servicesfile.Owner(m.tableOwner); hasServicesFile { // no other directory can write the table
+		return "copy its Names from names/ into the proxy-defaults beside " + servicesfile.Name + ", and run " + lictor.ApplyCommand(owner, "mesh")
+	}
 	if s.origin.Owner == lictor.OldImportOwner {
 		return lictor.ApplyCommand(lictor.OldNamesOwner, "names")
 	}
@@ -247,7 +252,7 @@ func (m *moveState) checkSwitched(s *movingService) (string, []string) {
 		return "", nil
 	}
 	return fmt.Sprintf("the name table has %d of its %s", len(s.names), plural.Count(s.origin.Names, "name")),
-		[]string{s.applyNames()}
+		[]string{m.applyNames(s)}
 }
 
 // outsideMesh returns the ECS services that have tasks without the mesh. Any of them can be a caller on the old path.

@@ -46,6 +46,7 @@ func TestMove_Steps(t *testing.T) {
 		{func() { db.proxies, db.names = []*api.AgentService{proxy}, names[:1] }, 2, "not observed yet"},
 		{func() { db.reported = true }, 2, "1 of its 2 names → lictor apply names"},
 		{func() { db.origin.Owner = "import" }, 2, "1 of its 2 names → lictor apply -owner names names"},
+		{func() { m.tableOwner = "import+services.yaml" }, 2, "beside services.yaml, and run lictor apply -owner import mesh"},
 		{func() { db.names = names }, 4, "not observed: Web may"},
 		{func() { m.observed.OldPaths = []observed.OldPath{{Source: web.id, Destination: db.id, Unknown: 1}} }, 3, "web has not reported"},
 		{func() { m.observed.OldPaths[0].Connections = 2 }, 3, "old path → aws ecs update-service --cluster c --service Web"},
