@@ -25,10 +25,7 @@ const eventOverhead = 26
 // It needs a quiet machine: on a starved one, reconnections and changes of health fill the audit log.
 func BenchmarkPrice(b *testing.B) {
 	// This sink writes to the server's own log, so that one run has the audit log with and without the reports.
-	sink := object{
-		"type": "file", "format": "json", "path": "/dev/stdout", "delivery_guarantee": "best-effort",
-		"exclude": []string{"GET", "accepted-reports"},
-	}
+	sink := object{"type": "file", "format": "json", "path": "/dev/stdout", "delivery_guarantee": "best-effort", "exclude": []string{"GET"}}
 	s := New(b, Config{Servers: 3, ExtraConfig: object{"audit": object{"sink": object{"second": sink}}}})
 	reportVolumes(b, s, "only the servers", func() { time.Sleep(time.Minute) }) // The sleep is the period that is measured.
 	s.Start(b, pricedServices()...)
@@ -111,7 +108,7 @@ func readVolumes(b *testing.B, s *System) map[string]int {
 
 	for _, task := range s.Plane.Tasks() {
 		addLog(task.Log("audit"), "audit log", "servers' log")
-		addLog(task.Log(controlplane.Container), "audit log without reports", "servers' log")
+		addLog(task.Log(controlplane.Container), "audit log with reports", "servers' log")
 		for line := range strings.Lines((&Task{task}).Shell(b, controlplane.Container, "grep : /proc/net/dev | grep -v lo:")) {
 			fields := strings.Fields(line)
 			for subject, column := range map[string]int{"received by servers": 1, "sent by servers": 9} {
