@@ -142,6 +142,7 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if err != nil {
 		return unchanged(err)
 	}
+	p.adaptAdvice(result)
 	if len(result.Errors) > 0 {
 		return unchanged(explain(changes, result.Errors)...)
 	}
@@ -284,6 +285,7 @@ func (s *servers) showAdvice(ctx context.Context, p *plan, ofChanges *configentr
 	advice := ofChanges.Advice
 	if len(p.steps) > len(p.changes()) {
 		if ofAll, err := s.txn(ctx, p.operations(p.steps), "dry-run"); err == nil && len(ofAll.Errors) == 0 {
+			p.adaptAdvice(ofAll)
 			advice = ofAll.Advice
 		}
 	}

@@ -93,6 +93,9 @@ func newPlan(contents *meshdir.Contents, files, stored []*entry, opts planOption
 			return nil, p.foreignTable(s.stored)
 		case p.equal(s.stored, wanted) && !s.stored.lostOwner(wanted) && (!opts.adopt || s.stored.owner == opts.owner):
 			s.verb = configentry.VerbCheck
+		case s.stored.marked && s.stored.owner != opts.owner && !opts.adopt:
+			problems = append(problems, fmt.Errorf("%s: %s comes from the %s of the owner %q: add to it in that directory",
+				wanted.file.Position("Name"), wanted, servicesfile.Name, s.stored.owner))
 		case s.stored.owner != "" && s.stored.owner != opts.owner && !opts.adopt:
 			remedy := "pass the same -owner"
 			if opts.ownerInFile {

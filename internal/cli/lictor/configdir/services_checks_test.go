@@ -162,3 +162,16 @@ func TestApply_SystemNeedsNoFlags(t *testing.T) {
 	c.task("reader", `"name_ports":[80,81,5432]`)
 	apply(database, news, "reader: { protocol: http, calls: [db, news] }")
 }
+
+func TestApply_AdviceDoesNotContradictServicesFile(t *testing.T) {
+	c := newRunningSystem(t)
+	c.write("db.hcl", `Kind = "service-splitter", Name = "db", Splits = [{ Weight = 100 }]`)
+	c.run("apply -plan", 1, "in the service-defaults of db; for a service in services.yaml, set its protocol there instead")
+
+	c.dir = t.TempDir() // as names/ of a later import
+	c.write("lictor-owner", "import-names")
+	c.names("db:5432")
+	if got := c.run("apply -plan", 1, `comes from the services.yaml of the owner "shop"`); strings.Contains(got, "-adopt") {
+		t.Errorf("the error advises -adopt, which would remove the file's names:\n%s", got)
+	}
+}
