@@ -168,7 +168,7 @@ func (a *account) awaitPlan() {
 	deadline := time.After(10 * time.Minute)
 	for retry := time.Tick(15 * time.Second); ; {
 		result := a.try(plan)
-		if result.Exit == 2 {
+		if !strings.Contains(result.Stdout, "try again at") {
 			return
 		}
 		select {

@@ -246,7 +246,7 @@ func (d *dayTwo) awaitPlan(t *testing.T) {
 	deadline := time.After(10 * time.Minute)
 	for retry := time.Tick(15 * time.Second); ; {
 		result := d.Laptop("operator").Run(planOnly)
-		if result.Exit == 2 {
+		if !strings.Contains(result.Stdout, "try again at") {
 			return
 		}
 		select {
