@@ -30,20 +30,25 @@ With -once or -tour, a tour first takes the tasks from start to stop, and prints
 A changed access rule (an intention) takes effect within a second. On a busy machine, the tour allows five
 seconds and reports the delay.
 
-The last line of the output names the file try.txt, which has more things to try. For example, if you kill a
-server, the others elect a leader, and the server restarts after ten seconds.`
+With -task, your own system runs in place of the demo. Each task gets the sidecar, and its ports from
+mesh/services.yaml. A task with a port becomes an ECS service, which starts after the services that it calls,
+and whose stopped tasks are replaced. One without a port is a job: it starts last, and runs until it succeeds,
+at most three times. Calls to host names need root on Linux.
+
+The last line of the demo's output names the file try.txt, which has more things to try. For example, if you
+kill a server, the others elect a leader, and the server restarts after ten seconds.`
 
 // Command returns the lictor dev command. ecs returns the consul-ecs command.
 func Command(ecs func() *command.Command) *command.Command {
 	opts := Options{ECS: ecs}
-	var tour, tourSet bool
+	var tour, tourSet, meshSet bool
 	return &command.Command{
 		Name:  "dev",
 		Short: "Try Lictor on this machine, without an AWS account",
 		Long: `It starts Lictor's servers, a simulated AWS and three demo tasks, in which web and shop keep calling api. It
 prints a link to the web UI, and commands with which you can break api, repair it, or deploy a bad revision.
 You need neither network access nor root.`,
-		Usual:   []string{"once", "task", "task-config", "docker"},
+		Usual:   []string{"once", "task", "task-config", "mesh", "docker"},
 		Details: commandDetails,
 		Flags: func(fs *flag.FlagSet) {
 			fs.BoolVar(&opts.Once, "once", false,
@@ -65,7 +70,7 @@ You need neither network access nor root.`,
 			fs.BoolVar(&opts.Peer, "peer", false,
 				"Also start a second Lictor cluster, connect the two as peers, and call a service there")
 			fs.Func("task",
-				"Run the task definition in this `file` in place of the demo. Its containers run as local "+
+				"Run the task definition or the list of containers in this `file` in place of the demo. Its containers run as local "+
 					"processes, unless you add -docker. Can be repeated", func(file string) error {
 					opts.Tasks = append(opts.Tasks, TaskFile{Definition: file})
 					return nil
@@ -76,6 +81,12 @@ You need neither network access nor root.`,
 						return errors.New("-task-config must follow a -task flag")
 					}
 					opts.Tasks[len(opts.Tasks)-1].Settings = file
+					return nil
+				})
+			fs.Func("mesh",
+				"With -task, run lictor apply on this `directory` before the tasks start. An empty name applies none "+
+					"(default: mesh, if it exists)", func(dir string) error {
+					opts.Mesh, meshSet = dir, true
 					return nil
 				})
 			fs.StringVar(&opts.Dir, "dir", "", "Keep files, logs and data in this directory (default: a temporary directory)")
@@ -94,6 +105,12 @@ You need neither network access nor root.`,
 			}
 			if len(opts.Tasks) > 0 && (opts.Once || opts.Peer) {
 				return errors.New("-task replaces the tour, so it cannot be combined with -once or -peer")
+			}
+			if len(opts.Tasks) == 0 && opts.Mesh != "" {
+				return errors.New("-mesh needs -task, since the demo has its own entries")
+			}
+			if info, err := os.Stat(defaultMesh); err == nil && info.IsDir() && len(opts.Tasks) > 0 && !meshSet {
+				opts.Mesh = defaultMesh
 			}
 			ctx, stop := procgroup.Context(ctx)
 			defer stop()

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/demo"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // Options configures lictor dev. The zero value runs all steps on the default ports and then keeps the system running.
@@ -35,6 +36,7 @@ type Options struct {
 	NoTour    bool       // start the tasks without the tour
 	Peer      bool       // start a second cluster as a peer of the first
 	Tasks     []TaskFile // run these instead of the tour and the demo's tasks
+	Mesh      string     // the directory that lictor apply gets before Tasks start; may be empty
 	Color     bool
 	ECS       func() *command.Command // consul-ecs, for health checks in this process; nil starts a process for each
 	Width     func() int              // returns the current number of columns of the terminal
@@ -67,7 +69,7 @@ type world struct {
 	aws        *awslocal.Server
 	rootsEnv   []string // from createRoots
 	tasks      *taskrun.Runner
-	containers *taskrun.Runner // nil without Docker
+	containers *taskrun.Runner // of tasks with their own network; nil without Docker or isolated
 	network    *taskrun.Network
 	vpc        vpc
 	pair       []*containerService // services that run in containers only
@@ -83,8 +85,10 @@ type world struct {
 	gossipKey  logging.Secret
 	link       string // logs a browser in to the web UI; empty with Options.Once
 
-	sharedBin     string // directory of shareEnvoy; may be empty
-	hasEnvoyImage bool   // the Docker engine has envoyImage
+	sharedBin     string             // directory of shareEnvoy; may be empty
+	servicesFile  *servicesfile.File // of Options.Mesh; nil without one
+	isolated      bool               // containers runs processes, not images
+	hasEnvoyImage bool               // the Docker engine has envoyImage
 
 	// engineTimeout is the timeout for a Docker engine that is used only if it responds. Zero is 5 seconds.
 	engineTimeout time.Duration
@@ -120,7 +124,11 @@ func Run(ctx context.Context, opts Options) error {
 		return w.explain(ctx, w.tour(ctx))
 	}
 	partition := w.commandStep("partition "+demoPartition, "for the tasks", []string{"partition", "create", "-name", demoPartition})
-	if err := w.report.do(ctx, partition); err != nil {
+	steps := []step{partition}
+	if opts.Mesh != "" {
+		steps = append(steps, step{"lictor apply " + opts.Mesh, w.applyMesh})
+	}
+	if err := w.report.do(ctx, steps...); err != nil {
 		return w.explain(ctx, err)
 	}
 	closeLink, err := w.serveLink()
@@ -243,7 +251,7 @@ func (w *world) explain(ctx context.Context, err error) error {
 			err = fmt.Errorf("%w\nlast lines of the log of %s:\n%s", err, w.servers[0].name, log[max(0, len(log)-2048):])
 		}
 	}
-	if inStep {
+	if inStep && !errors.Is(err, errMesh) {
 		return fmt.Errorf("%w\n%s", err, w.advice())
 	}
 	return err

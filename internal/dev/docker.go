@@ -52,6 +52,27 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 		images["envoy"] = taskrun.Image{Name: consul, Files: map[string]string{"/usr/local/bin/envoy": path}}
 		images[envoyImage] = taskrun.Image{Name: consulECS, Files: map[string]string{"/usr/bin/envoy": path}}
 	}
+	if err := w.startNetwork(engine, images); err != nil {
+		return err
+	}
+	w.hasEnvoyImage = images[envoyImage].Name != ""
+	if !engine.LimitsMemory() {
+		w.report.notice("This Docker engine cannot limit memory: tasks run without their memory limits.")
+	}
+	return w.startVPC()
+}
+
+// isolateProcesses gives tasks their own network and hosts file without Docker.
+func (w *world) isolateProcesses() error {
+	w.isolated = true
+	return w.startNetwork(nil, w.processImages())
+}
+
+// hasEngine reports whether containers run their images.
+func (w *world) hasEngine() bool { return w.containers != nil && !w.isolated }
+
+// startNetwork creates w.containers. Without an engine, its containers are processes.
+func (w *world) startNetwork(engine *taskrun.Engine, images map[string]taskrun.Image) error {
 	var forward []string
 	if len(w.services) > 0 {
 		forward = append(forward, w.services[1].sidecar())
@@ -66,7 +87,7 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 	dir := w.file("containers")
 	if err = os.MkdirAll(dir, 0o700); err == nil {
 		w.containers, err = taskrun.New(w.aws, taskrun.Options{
-			Dir: dir, Engine: engine, Network: network, Images: images, Forward: forward, LimitCPU: true,
+			Dir: dir, Engine: engine, Network: network, Images: images, Forward: forward, LimitCPU: true, SlowFailure: len(w.own) > 0,
 			HealthInterval: time.Second, HealthBackoff: true, // a check each second would use up the CPU time of a small task
 		})
 	}
@@ -74,9 +95,6 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 		_ = network.Close()
 		return err
 	}
-	w.network, w.hasEnvoyImage = network, images[envoyImage].Name != ""
-	if !engine.LimitsMemory() {
-		w.report.notice("This Docker engine cannot limit memory: tasks run without their memory limits.")
-	}
-	return w.startVPC()
+	w.network = network
+	return nil
 }

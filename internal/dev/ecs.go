@@ -77,19 +77,24 @@ func (w *world) startECS() error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	image := taskrun.Image{Path: []string{w.tools.bin}}
-	helper := taskrun.Image{Path: image.Path, EntryPoint: []string{"consul-ecs"}}
 	if err := w.shareEnvoy(); err != nil {
 		return err
 	}
+	w.tasks, err = taskrun.New(w.aws, taskrun.Options{
+		Dir: dir, HealthInterval: pollInterval, HealthBackoff: true, RunHealthCheck: w.runHealthCheck,
+		Images: w.processImages(), SlowFailure: len(w.own) > 0,
+	})
+	return err
+}
+
+// processImages returns what stands in for the images if containers are processes.
+func (w *world) processImages() map[string]taskrun.Image {
+	image := taskrun.Image{Path: []string{w.tools.bin}}
+	helper := taskrun.Image{Path: image.Path, EntryPoint: []string{"consul-ecs"}}
 	if w.sharedBin != "" {
 		helper.Path = []string{w.sharedBin, w.tools.bin}
 	}
-	w.tasks, err = taskrun.New(w.aws, taskrun.Options{
-		Dir: dir, HealthInterval: pollInterval, HealthBackoff: true, RunHealthCheck: w.runHealthCheck,
-		Images: map[string]taskrun.Image{"app": image, "consul": image, "envoy": image, "consul-ecs": helper, envoyImage: helper},
-	})
-	return err
+	return map[string]taskrun.Image{"app": image, "consul": image, "envoy": image, "consul-ecs": helper, envoyImage: helper}
 }
 
 // application is the user's task definition, without the containers for the mesh.

@@ -73,8 +73,8 @@ func TestTaskSpec_RegistersEachDefinitionOnce(t *testing.T) {
 func TestTaskFile_Proxy(t *testing.T) {
 	file := TaskFile{Settings: filepath.Join(t.TempDir(), "settings")}
 	for text, want := range map[string]string{`proxy = "builtin"`: "builtin", `{"Proxy": "envoy"}`: "envoy", "": "", "{": ""} {
-		if err := os.WriteFile(file.Settings, []byte(text), 0o600); err != nil || file.proxy() != want {
-			t.Errorf("%s: got %q, %v, want %q", text, file.proxy(), err, want)
+		if err := os.WriteFile(file.Settings, []byte(text), 0o600); err != nil || file.setting("proxy") != want {
+			t.Errorf("%s: got %q, %v, want %q", text, file.setting("proxy"), err, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -12,11 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/hashicorp/consul/api"
-
-	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/strict"
@@ -26,7 +23,7 @@ import (
 
 // TaskFile is a task definition of the user.
 type TaskFile struct {
-	Definition string
+	Definition string // a file with a task definition, or with only its containers
 	Settings   string // a file for -config of lictor task-definition; may be empty
 }
 
@@ -34,50 +31,97 @@ type TaskFile struct {
 type ownTask struct {
 	TaskFile
 	service
-	launchType string // empty is Fargate
+	launchType string   // empty is Fargate
+	calls      []string // the services that it calls in services.yaml
+	generated  string   // the output of lictor task-definition
+	isJob      bool     // it has no port, so it gets no ECS service
+	history    taskHistory
 }
 
 var serviceName = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,48}[a-z0-9])?$`)
 
-// readOwnTasks names the user's services after their families, before anything is started.
+// readOwnTasks names the user's services, before anything is started.
 func (w *world) readOwnTasks() error {
+	if err := w.readServicesFile(); err != nil {
+		return err
+	}
 	for _, file := range w.opts.Tasks {
-		text, err := textfile.Read(file.Definition)
+		t, err := w.readOwnTask(file)
 		if err != nil {
 			return fmt.Errorf("-task: %w", err)
 		}
-		var parsed struct {
-			Family         string
-			TaskDefinition struct{ Family string } // of describe-task-definition
+		if slices.ContainsFunc(w.own, func(other *ownTask) bool { return other.name == t.name }) {
+			return fmt.Errorf("-task: two definitions have the family %q", t.name)
 		}
-		if err := json.Unmarshal(strict.RemoveComments([]byte(text)), &parsed); err != nil {
-			return fmt.Errorf("-task: %s is not a task definition in JSON: %w", file.Definition, err)
-		}
-		name := strings.ToLower(cmp.Or(parsed.Family, parsed.TaskDefinition.Family))
-		if !serviceName.MatchString(name) {
-			return fmt.Errorf("-task: %s: the family %q must be a valid service name of at most 50 characters", file.Definition, name)
-		}
-		if slices.ContainsFunc(w.own, func(t *ownTask) bool { return t.name == name }) {
-			return fmt.Errorf("-task: two definitions have the family %q", name)
-		}
-		w.own = append(w.own, &ownTask{TaskFile: file, service: service{name: name, namespace: "default", dir: w.file("task-" + name)}})
+		w.own = append(w.own, t)
 	}
 	return nil
+}
+
+func (w *world) readOwnTask(file TaskFile) (*ownTask, error) {
+	text, err := textfile.Read(file.Definition)
+	if err != nil {
+		return nil, err
+	}
+	var parsed struct {
+		Family         string
+		TaskDefinition struct{ Family string } // of describe-task-definition
+	}
+	var containers []json.RawMessage // as in container_definitions of Terraform
+	origin, rename := "the family", "change the family"
+	data := strict.RemoveComments([]byte(text))
+	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("[")) {
+		parsed.Family, _, _ = strings.Cut(filepath.Base(file.Definition), ".")
+		origin, rename = "the file's name", "rename the file"
+		err = json.Unmarshal(data, &containers)
+	} else {
+		err = json.Unmarshal(data, &parsed)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s is not a task definition in JSON: %w", file.Definition, err)
+	}
+
+	name := strings.ToLower(cmp.Or(parsed.Family, parsed.TaskDefinition.Family))
+	if service := file.setting("service"); service != "" && w.servicesFile != nil {
+		name, origin, rename = service, "the service", "change service in "+file.Settings
+	}
+	if !serviceName.MatchString(name) {
+		return nil, fmt.Errorf("%s: %s %q must be a valid service name of at most 50 characters", file.Definition, origin, name)
+	}
+	t := &ownTask{TaskFile: file, service: service{name: name, namespace: "default", dir: w.file("task-" + name)}}
+	if w.servicesFile != nil {
+		described := w.servicesFile.Service(name)
+		if described == nil {
+			return nil, fmt.Errorf("%s: %s has no service %q: add it there, %s, or name the service with -task-config",
+				file.Definition, w.servicesFile.Path, name, rename)
+		}
+		t.calls = described.Calls
+	}
+	if containers == nil {
+		return t, nil
+	}
+
+	t.Definition = w.file("task-" + name + ".json")
+	data, err = json.Marshal(map[string]any{"family": name, "containerDefinitions": containers})
+	if err != nil {
+		return nil, err
+	}
+	return t, os.WriteFile(t.Definition, data, 0o600)
 }
 
 // role returns the name of the task's role, which differs from those of the demo.
 func (t *ownTask) role() string { return "own-" + t.name }
 
-// proxy returns the proxy that the settings select, or "". Errors in them are left to lictor task-definition.
-func (f TaskFile) proxy() string {
+// setting returns a string of the settings, or "". Errors in them are left to lictor task-definition.
+func (f TaskFile) setting(name string) string {
 	text, _ := textfile.Read(f.Settings)
 	settings, err := strict.File([]byte(text))
 	if err != nil {
 		return ""
 	}
 	for key, value := range settings.At {
-		if name, ok := value.(string); ok && strings.EqualFold(key, "proxy") {
-			return name
+		if text, ok := value.(string); ok && strings.EqualFold(key, name) {
+			return text
 		}
 	}
 	return ""
@@ -89,102 +133,74 @@ func (w *world) runOwnTasks(ctx context.Context) error {
 		return err
 	}
 	w.report.section("Your tasks")
-	steps := []step{{"register the ECS cluster's node", w.registerClusterNode},
-		{"start the ECS emulator", func(ctx context.Context) (string, error) {
-			if err := w.startECS(); err != nil {
-				return "", err
-			}
-			if err := w.startDocker(ctx, os.Getenv("DOCKER_HOST")); err != nil || w.containers != nil {
-				return "tasks run in containers", err
-			}
-			return "tasks run as local processes", nil
-		}}}
-	for _, t := range w.own {
-		steps = append(steps, step{"start " + t.name, func(ctx context.Context) (string, error) { return w.startOwnTask(ctx, t) }})
-	}
-	for _, t := range w.own {
-		steps = append(steps, step{t.name + " runs", func(ctx context.Context) (string, error) { return w.watchOwnTask(ctx, t) }})
-	}
-	if err := w.report.do(ctx, steps...); err != nil {
+	err := w.report.do(ctx,
+		step{"register the ECS cluster's node", w.registerClusterNode},
+		step{"lictor task-definition", w.generateOwnTasks},
+		step{"start the ECS emulator", w.startOwnECS},
+	)
+	if err != nil {
 		return err
 	}
-	var tasks strings.Builder
-	for _, t := range w.own {
-		fmt.Fprintf(&tasks, "  %s at %s: %s\n", t.name, t.task.IPv4, t.task.LogFile("*"))
-		go func() { // ends with ctx
-			select {
-			case <-t.task.Done():
-				w.report.notice(fmt.Sprintf("The task of %s has stopped: %s", t.name, t.task.Reason()))
-			case <-ctx.Done():
-			}
-		}()
+	for _, group := range startOrder(w.own) {
+		var starts, watches []step
+		for _, t := range group {
+			starts = append(starts, step{"start " + t.name, func(ctx context.Context) (string, error) { return w.startOwnTask(ctx, t) }})
+			watches = append(watches, step{t.name + " runs", func(ctx context.Context) (string, error) { return w.watchOwnTask(ctx, t) }})
+		}
+		if err := w.report.do(ctx, slices.Concat(starts, watches)...); err != nil {
+			return err
+		}
 	}
-	_, err := fmt.Fprintf(w.opts.Out, ownInstructions, &tasks, shellquote.Command(".", w.file("env")))
-	return err
+	w.report.notice(w.ownInstructions()) // not in the middle of a task's notice
+	return nil
 }
 
-const ownInstructions = `
-Your tasks, and the logs of their containers:
-%s
+func (w *world) ownInstructions() string {
+	text := "\nYour tasks, and the logs of their containers:\n"
+	for _, t := range w.own {
+		text += fmt.Sprintf("  %s at %s: %s\n", t.name, t.task.IPv4, t.task.LogFile("*"))
+	}
+	if i := slices.IndexFunc(w.own, func(t *ownTask) bool { return t.isJob }); i >= 0 {
+		text += fmt.Sprintf(jobInstructions, shellquote.Command(".", w.file("people.env")), clusterName, w.own[i].definition.Family)
+	}
+	env := shellquote.Command(".", w.file("env"))
+	if w.opts.Mesh == "" {
+		text += fmt.Sprintf(intentionInstructions, env)
+	} else {
+		text += fmt.Sprintf(meshInstructions, w.opts.Mesh, env)
+	}
+	return strings.TrimSuffix(text, "\n")
+}
+
+const jobInstructions = `
+To run a job again, in another terminal:
+  %s
+  aws --profile user ecs run-task --cluster %s --task-definition %s
+`
+
+const intentionInstructions = `
 Calls are denied until an intention allows them. In another terminal:
   %s
   consul intention create CALLER SERVICE
 `
 
-func (w *world) startOwnTask(ctx context.Context, t *ownTask) (string, error) {
-	err := w.defineOwnTask(ctx, t)
-	if err != nil {
-		return "", err
-	}
-	spec := w.taskSpec(t.definition)
-	spec.LaunchType = t.launchType
-	if w.containers == nil {
-		spec.Environment = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}
-	}
-	if t.task, err = cmp.Or(w.containers, w.tasks).Run(spec); err != nil {
-		return "", err
-	}
-	return "task " + t.task.ID[:8], t.await(ctx, sidecar, taskdef.ConditionHealthy)
-}
+const meshInstructions = `
+Calls are denied unless %s allows them. To check one, in another terminal:
+  %s
+  lictor explain CALLER SERVICE
+`
 
-// watchOwnTask returns an error if a task stops before it is healthy, or within two seconds. An application that is not healthy
-// yet is no error: it may be waiting for an intention.
-func (w *world) watchOwnTask(ctx context.Context, t *ownTask) (string, error) {
-	began := time.Now()
-	watch, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	unhealthy := until(watch, func(ctx context.Context) error {
-		if t.task.Reason() != "" {
-			return nil
-		}
-		e, err := w.instance(ctx, &t.service, t.name)
-		if err == nil && (e == nil || e.Checks.AggregatedStatus() != api.HealthPassing || time.Since(began) < 2*time.Second) {
-			err = errors.New("not healthy")
-		}
-		return err
-	})
-	switch {
-	case t.task.Reason() != "":
-		return "", t.stopError()
-	case unhealthy != nil:
-		return "but it is not healthy yet", ctx.Err()
-	}
-	return "healthy in the catalog", nil
-}
-
-// stopError describes why the task has stopped.
-func (t *ownTask) stopError() error {
-	err := errors.New("the task has stopped: " + t.task.Reason())
-	for _, c := range t.definition.Containers {
-		if state := t.task.Container(c.Name); state.Known == awslocal.Stopped && (state.ExitCode != 0 || c.Name != sidecar && c.Name != drain) {
-			err = errors.Join(err, fmt.Errorf("container %s exited with code %d; %s", c.Name, state.ExitCode, t.logOf(c.Name)))
+// generateOwnTasks adds the mesh to the user's definitions, with the roles, secrets and servers of this run.
+func (w *world) generateOwnTasks(ctx context.Context) (string, error) {
+	for _, t := range w.own {
+		if err := w.generateOwnTask(ctx, t); err != nil {
+			return "", err
 		}
 	}
-	return err
+	return "adds the sidecar", nil
 }
 
-// defineOwnTask adds the mesh to the user's definition, with the roles, secrets and servers of this run.
-func (w *world) defineOwnTask(ctx context.Context, t *ownTask) error {
+func (w *world) generateOwnTask(ctx context.Context, t *ownTask) error {
 	ports, err := freeport.Take(3)
 	if err := errors.Join(err, os.MkdirAll(t.dir, 0o700)); err != nil {
 		return err
@@ -199,20 +215,67 @@ func (w *world) defineOwnTask(ctx context.Context, t *ownTask) error {
 		"-server-addr", "https://" + w.https(), "-ca-secret", ca, "-https-ca-secret", ca,
 		"-login=true", "-service-method", serviceMethod, "-consul-ecs-image", "consul-ecs",
 	}, w.sidecarFlags()...)
-	if proxy := t.proxy(); proxy != "" {
+	if proxy := t.setting("proxy"); proxy != "" {
 		args = append(args, "-proxy", proxy) // -envoy sets only the default
 	}
-	text, err := w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...)
-	switch {
-	case err != nil:
-		return err
-	case w.containers != nil:
-		t.definition, err = taskdef.Parse([]byte(text))
-	default:
-		t.definition, err = w.adaptDefinition(&t.service, text)
+	if w.servicesFile != nil {
+		args = append(args, "-services-file", w.servicesFile.Path)
 	}
-	if err != nil {
+	if t.generated, err = w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...); err != nil {
 		return err
+	}
+	if t.definition, err = taskdef.Parse([]byte(t.generated)); err != nil {
+		return err
+	}
+	t.isJob = t.sidecarSetting("CONSUL_ECS_PORT") == ""
+	return nil
+}
+
+func (t *ownTask) sidecarSetting(variable string) string {
+	for _, c := range t.definition.Containers {
+		if c.Name == sidecar {
+			return c.Getenv(variable)
+		}
+	}
+	return ""
+}
+
+// startOwnECS decides where the user's tasks run, and adapts their definitions to that.
+func (w *world) startOwnECS(ctx context.Context) (proof string, err error) {
+	if err := w.startECS(); err != nil {
+		return "", err
+	}
+	if err := w.startDocker(ctx, os.Getenv("DOCKER_HOST")); err != nil {
+		return "", err
+	}
+	caller := slices.IndexFunc(w.own, func(t *ownTask) bool { return t.sidecarSetting("CONSUL_ECS_NAME_PORTS") != "" })
+	switch {
+	case w.containers != nil:
+		proof = "tasks run in containers"
+	case caller < 0:
+		proof = "tasks run as local processes"
+	default:
+		proof = "each task has its own network"
+		if err := w.isolateProcesses(); err != nil {
+			return "", fmt.Errorf("%s calls host names, so it needs its own network and hosts file: %w. Run lictor dev as root on Linux, "+
+				"or set upstreams and name_ports = [] in its -task-config", w.own[caller].name, err)
+		}
+	}
+
+	for _, t := range w.own {
+		if err := w.adaptOwnTask(t); err != nil {
+			return "", fmt.Errorf("%s: %w", t.name, err)
+		}
+	}
+	w.placeOwnTasks(ctx)
+	return proof, nil
+}
+
+func (w *world) adaptOwnTask(t *ownTask) (err error) {
+	if w.containers == nil {
+		if t.definition, err = w.adaptDefinition(&t.service, t.generated); err != nil {
+			return err
+		}
 	}
 	for i := range t.definition.Containers {
 		if c := &t.definition.Containers[i]; c.Name == sidecar {
@@ -229,12 +292,7 @@ func (w *world) adaptOwnSidecar(t *ownTask, c *taskdef.Container) error {
 	if c.Getenv("CONSUL_ECS_TRANSPARENT") == "true" {
 		t.launchType = taskdef.EC2
 	}
-	switch {
-	case w.containers != nil:
-	case c.Getenv("CONSUL_ECS_NAME_PORTS") != "":
-		return errors.New("name_ports requires containers, because local processes share this machine's hosts file: use -docker, " +
-			"or replace name_ports with upstreams")
-	case t.launchType == taskdef.EC2:
+	if t.launchType == taskdef.EC2 && !w.hasEngine() {
 		return errors.New("transparent requires containers, because local processes share this machine's network: use -docker")
 	}
 	if c.Image == envoyImage && !w.envoy && !w.hasEnvoyImage {
@@ -256,7 +314,7 @@ func (w *world) adaptOwnContainer(c *taskdef.Container) (err error) {
 		c.Environment = append(c.Environment, taskdef.NameValue{Name: s.Name, Value: value})
 	}
 	c.Secrets = nil
-	if w.containers != nil {
+	if w.hasEngine() {
 		return nil
 	}
 	if len(c.EntryPoint)+len(c.Command) == 0 {

@@ -45,6 +45,7 @@ func Demo() Fixture {
 				Action: []string{
 					"iam:Get*", "iam:CreateRole", "iam:TagRole", "iam:PutRolePolicy", "iam:CreatePolicy", "iam:AttachRolePolicy", "iam:PassRole",
 					"iam:SimulatePrincipalPolicy", "iam:*OutboundWebIdentityFederation", "sts:GetWebIdentityToken", "sts:AssumeRole", "ecs:*",
+					"servicediscovery:ListNamespaces",
 					"s3:*", "secretsmanager:*", "ssm:GetParameter*", "ec2:Describe*", "ec2:*SecurityGroup*", "logs:CreateLogGroup",
 					"kms:*", "acm-pca:*", "codedeploy:*", "elasticloadbalancing:*",
 				},

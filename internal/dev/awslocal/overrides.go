@@ -65,7 +65,7 @@ func (o taskOverride) apply(original *taskdef.Definition) (*taskdef.Definition, 
 		}
 	}
 
-	if err := d.Validate(); err != nil {
+	if err := d.Validate(); err != nil && original.Validate() == nil { // RegisterDefinition accepts what ECS would not
 		return nil, invalidParameter("The overrides are invalid: %s", err)
 	}
 	return &d, nil

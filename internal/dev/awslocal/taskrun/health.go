@@ -48,6 +48,7 @@ func (t *Task) followHealth(ctx context.Context, c *container, r running, h *tas
 	changed := time.Now()
 	grace := time.Now().Add(time.Duration(h.StartPeriod) * time.Second)
 	failures, succeeded := 0, false
+	var failingSince time.Time
 	for {
 		wait := interval
 		switch {
@@ -76,8 +77,11 @@ func (t *Task) followHealth(ctx context.Context, c *container, r running, h *tas
 		default:
 			if failures++; failures == 1 {
 				changed = time.Now() // the next checks follow soon
+				failingSince = began
 			}
-			if failures >= cmp.Or(h.Retries, defaultRetries) {
+			retries := cmp.Or(h.Retries, defaultRetries)
+			early := t.runner.options.SlowFailure && time.Since(failingSince) < time.Duration(retries)*last
+			if failures >= retries && !early {
 				health = awslocal.Unhealthy
 			}
 		}

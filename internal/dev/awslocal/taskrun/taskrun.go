@@ -54,6 +54,8 @@ type Options struct {
 	// HealthBackoff increases the interval up to the interval in the task definition while the health of a container
 	// does not change.
 	HealthBackoff bool
+	// SlowFailure makes a container unhealthy only after its checks have failed for as long as on ECS, whatever HealthInterval is.
+	SlowFailure bool
 	// RunHealthCheck runs the health check of a container in this process, with the environment of the container, and
 	// reports whether it can. All others start a process, also with nil.
 	RunHealthCheck func(ctx context.Context, env, command []string) (known bool, err error)
