@@ -48,7 +48,7 @@ func (r *reader) err() error {
 }
 
 // unportable matches a directive, the characters that end a line only for some readers, and those that some refuse.
-var unportable = regexp.MustCompile(`(?m)^%.*|\r([^\n]|\z)|[\x{7f}-\x{9f}\x{2028}\x{2029}\x{feff}]`)
+var unportable = regexp.MustCompile(`(?m)^%.*|[\x{7f}-\x{9f}\x{2028}\x{2029}]`)
 
 // noBreakSpace matches one outside a comment. YAML takes it for a letter.
 var noBreakSpace = regexp.MustCompile(`(?m)^[^#\n]*\x{a0}`)
