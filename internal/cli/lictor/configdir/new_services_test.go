@@ -101,8 +101,8 @@ func TestApply_NewNameThatAWSHas(t *testing.T) {
 		responses map[string]string
 		want      string
 	}{
-		"client alias":       {connected("shop.local", `{"portName":"http","clientAliases":[{"dnsName":"Mail","port":8080}]}`), byAlias + "mail,"},
-		"default alias":      {connected(shopLocal, `{"portName":"http","discoveryName":"mail","clientAliases":[{}]}`), byAlias + "mail.shop.local"},
+		"client alias":       {connected("shop.local", `{"portName":"http","clientAliases":[{"dnsName":"Mail"}]}`), byAlias + "mail,"},
+		"default alias":      {connected(shopLocal, `{"portName":"a","discoveryName":"mail","clientAliases":[{}]}`), byAlias + "mail.shop.local"},
 		"alias by port name": {connected("shop.local", `{"portName":"mail"}`), byAlias + "mail.shop.local"},
 		"Cloud Map is denied": {
 			plus(connected("shop.local", `{"clientAliases":[{"dnsName":"mail"}]}`), "map ListNamespaces", "denied"), byAlias + "mail,",

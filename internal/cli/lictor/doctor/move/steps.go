@@ -31,7 +31,8 @@ func (s *movingService) applyMesh() string { return lictor.ApplyCommand(s.origin
 // applyNames returns the step that adds the names of s to the table.
 func (m *moveState) applyNames(s *movingService) string {
 	if owner, hasServicesFile := servicesfile.Owner(m.tableOwner); hasServicesFile { // no other directory can write the table
-		return "copy its Names from names/ into the proxy-defaults beside " + servicesfile.Name + ", and run " + lictor.ApplyCommand(owner, "mesh")
+		apply := lictor.ApplyCommand(owner, "mesh")
+		return "copy its Names from names/ into the proxy-defaults beside " + servicesfile.Name + ", and run " + apply
 	}
 	if s.origin.Owner == lictor.OldImportOwner {
 		return lictor.ApplyCommand(lictor.OldNamesOwner, "names")
