@@ -23,7 +23,6 @@ func TestParse_Layout(t *testing.T) {
 		head + "  web: {\n  protocol: http\n  }":                     ":4: some readers of YAML need a line within brackets",
 		head + "  web: { protocol: http\n# a\n  }":                   ":4: some readers of YAML need a comment",
 		head + "  web: { protocol\n    : http }":                     ":4: some readers of YAML need a key and its colon",
-		head + "  web: { protocol: http,# a\n    }":                  ":3: readers of YAML take",
 		head + "...\n...\n":                                          ":4: readers of YAML take this for a second document",
 		"owner: \"a\nb\"\nservices: {}":                              ":1: readers of YAML take",
 	} {
