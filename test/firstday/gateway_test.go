@@ -100,6 +100,9 @@ func (g *gateway) execute(r *http.Request, c *call) (response *httptest.Response
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	ctx := context.WithoutCancel(r.Context()) // or the two would differ
+	if c.target == ecsAPI+"RunTask" {
+		return g.runTask(ctx, c)
+	}
 	if slices.Contains(runtimeActions, c.target) {
 		return g.send(ctx, g.system.AWS.URL(), c.service, c.target, g.translate(string(c.body)))
 	}
@@ -133,13 +136,6 @@ func (g *gateway) translate(text string) string {
 		text = strings.ReplaceAll(text, id, local)
 	}
 	return text
-}
-
-// local is translate for the test's own requests.
-func (g *gateway) local(text string) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.translate(text)
 }
 
 // send makes a request as the operator of the local AWS. Without a target the body is a form.

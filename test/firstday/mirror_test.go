@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"path"
 	"regexp"
 	"strings"
@@ -170,6 +171,27 @@ func (g *gateway) mirrorService(ctx context.Context, c *call) error {
 	}
 	_, err := g.localJSON(ctx, "ecs", c.target, change)
 	return errors.Join(err, g.registerName(ctx, field(c.body, "registryArn"), arn))
+}
+
+// runTask starts a standalone task in the only VPC of the local AWS. moto does not learn of it.
+func (g *gateway) runTask(ctx context.Context, c *call) (*httptest.ResponseRecorder, error) {
+	var input object
+	if err := json.Unmarshal(c.body, &input); err != nil {
+		return nil, err
+	}
+	if local := g.definitions[field(c.body, "taskDefinition")]; local != "" {
+		input["taskDefinition"] = local
+	}
+	network, _ := input["networkConfiguration"].(object)
+	if vpc, found := network["awsvpcConfiguration"].(object); found {
+		vpc["subnets"] = awslocal.DefaultSubnets()
+		vpc["assignPublicIp"] = "ENABLED"
+	}
+	body, err := json.Marshal(input)
+	if err != nil {
+		return nil, err
+	}
+	return g.send(ctx, g.system.AWS.URL(), c.service, c.target, g.translate(string(body)))
 }
 
 // registerName gives an ECS service its name in Cloud Map, if it has a registry.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"time"
@@ -100,12 +101,15 @@ func (a *account) startSystem(guide page) {
 }
 
 func (a *account) runJob() {
-	groups := strings.Fields(a.gateway.local(a.run("reading the job's groups", "terraform output -raw job_security_groups")))
-	job := a.Run(a.t, "refresh", groups...)
-	job.AwaitStopped(a.t)
-	if log := job.Log("app"); !strings.Contains(log, "refreshed") {
-		a.t.Errorf("the job logs %q, want that it has reached its database", log)
-	}
+	arn := a.run("the job starts", `aws ecs run-task --cluster prod --task-definition refresh --launch-type FARGATE \
+		--network-configuration "$(aws ecs describe-services --cluster prod --services db --query 'services[0].networkConfiguration')" \
+		--query 'tasks[0].taskArn' --output text`)
+	harness.Await(a.t, "the job reaches its database", func() error {
+		if log := a.VPC.Logs()[path.Base(strings.TrimSpace(arn))+"-app.log"]; !strings.Contains(log, "refreshed") {
+			return fmt.Errorf("it logs %q", log)
+		}
+		return nil
+	})
 }
 
 // changeSystem takes the steps of day two: mail comes and goes, and search, which has two ports, is renamed to finder.

@@ -35,7 +35,3 @@ resource "aws_lb_listener" "reader" {
     target_group_arn = aws_lb_target_group.reader.arn
   }
 }
-
-output "job_security_groups" {
-  value = join(" ", [aws_security_group.tasks.id, module.control_plane.mesh.task_security_group])
-}
