@@ -61,7 +61,8 @@ func (r *reader) checkLayout(text string) {
 			token := pattern.FindString(rest)
 			switch {
 			case token == "":
-				r.fail(i+1, "readers of YAML take %+.20q differently: keep a value on one line, quote it, and put a space after : and before #", rest)
+				r.fail(i+1, "readers of YAML take %+.20q differently: keep a value on one line, quote it, and put a space after : and before #",
+					rest)
 				return
 			case token == "[" || token == "{":
 				depth++
