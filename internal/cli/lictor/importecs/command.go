@@ -36,7 +36,7 @@ type options struct {
 // rejectedFlags are the flags of lictor task-definition whose settings checkSettings rejects.
 var rejectedFlags = []string{
 	"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets", "transparent", "load-balancer-port",
-	"kind", "envoy-image",
+	"kind", "envoy-image", "services-file",
 }
 
 const details = `The command writes these files:

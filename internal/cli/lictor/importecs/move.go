@@ -46,6 +46,8 @@ func checkSettings(s taskdefinition.Settings) error {
 	case s.LoadBalancerPort != nil && *s.LoadBalancerPort != 0:
 		return errors.New("remove the setting load_balancer_port: it changes the ECS service and its security group too, " +
 			"so add it to each service after the import")
+	case s.ServicesFile != "":
+		return errors.New("remove the setting services_file: the import takes names and ports from the services in ECS")
 	case s.MeshCPU != 0:
 		return errors.New("remove the setting mesh_cpu: it would starve each application whose container has no cpu, " +
 			"and the other services get shares for the mesh without it")

@@ -44,7 +44,7 @@ func (d *decorator) fill() error {
 		}
 	}
 	switch d.Kind {
-	case "", clientKind:
+	case clientKind:
 	case sidecarKind, controllerKind:
 		set(&d.CASecret, d.HTTPSCASecret)
 	case dataplaneKind:
@@ -89,9 +89,9 @@ func (d *decorator) fill() error {
 // check returns an error for settings that ECS or the mesh would reject later.
 func (d *decorator) check() error {
 	for _, step := range []func() error{
-		d.checkTask, d.checkService, d.checkServers, d.checkSecrets, d.checkContainers, d.parsePorts, d.findPort, d.checkPorts,
-		d.chooseHealthSync, d.checkOptionalPorts, d.checkPortName, d.checkRollback, d.checkLogs, d.checkHarden, d.checkAgentsWait,
-		d.checkStartTimeout, d.checkMeshCPU,
+		d.checkTask, d.checkService, d.checkServers, d.checkSecrets, d.checkContainers, d.parsePorts, d.findPort, d.applyServicesFile,
+		d.checkPorts, d.chooseHealthSync, d.checkOptionalPorts, d.checkPortName, d.checkRollback, d.checkLogs, d.checkHarden,
+		d.checkAgentsWait, d.checkStartTimeout, d.checkMeshCPU,
 	} {
 		if err := step(); err != nil {
 			return err

@@ -55,6 +55,7 @@ type decorator struct {
 	proxyControls []taskdef.SystemControl
 	moved         taskdef.CPUMove
 	chosenApps    []string // Apps without what the input adds
+	file          fileState
 }
 
 // note reports to the operator what was removed, changed or assumed. Only the format can have line breaks.

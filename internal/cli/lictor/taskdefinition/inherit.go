@@ -62,7 +62,7 @@ func (d *decorator) readEarlier(helpers []taskdef.Container) error {
 		delay, _, _ := splitEntrypoint(c.EntryPoint)
 		old.ShutdownDelay = cmp.Or(old.ShutdownDelay, delay)
 	}
-	if i := slices.IndexFunc(helpers, func(c taskdef.Container) bool { return c.IsSidecar() || c.Name == sidecar }); i >= 0 {
+	if i := slices.IndexFunc(helpers, isSidecar); i >= 0 {
 		return d.readSidecar(helpers[i], &old, helpers)
 	}
 	text := env[ecsconfig.EnvironmentVariable]
@@ -112,11 +112,26 @@ func (old *inherited) readClient(script string) {
 	}
 }
 
-// inherit sets the settings that neither flags nor the file have from those of consul-ecs.
-func (d *decorator) inherit() error {
-	if d.Kind == "" && len(d.RetryJoin) == 0 && d.earlier != nil && d.earlier.Kind == dataplaneKind {
+// chooseKind sets the default kind. An application may call its agent, so only -kind removes one, or converts another mesh's containers.
+func (d *decorator) chooseKind() error {
+	isAgent := func(c taskdef.Container) bool { return c.Name == consulClient }
+	hadAgent := slices.ContainsFunc(d.earlierHelpers, isAgent) || d.earlier != nil && d.earlier.Kind == clientKind
+	switch {
+	case d.Kind != "":
+	case len(d.RetryJoin) > 0, hadAgent: // only an agent joins
+		d.Kind = clientKind
+	case len(d.earlierHelpers) == 0, slices.ContainsFunc(d.earlierHelpers, isSidecar):
+		d.Kind = sidecarKind
+	default:
 		return errors.New("the input is a dataplane task, which this command no longer writes: add -kind sidecar to convert it")
 	}
+	return nil
+}
+
+func isSidecar(c taskdef.Container) bool { return c.IsSidecar() || c.Name == sidecar }
+
+// inherit sets the settings that neither flags nor the file have from those of consul-ecs.
+func (d *decorator) inherit() error {
 	old := d.inherited
 	if old == nil {
 		return nil
@@ -130,9 +145,6 @@ func (d *decorator) inherit() error {
 		_, err := ecsconfig.Parse(text)
 		return fmt.Errorf("cannot parse the variable %s of the task definition: %w", ecsconfig.EnvironmentVariable,
 			cmp.Or(err, errors.New("invalid")))
-	}
-	if len(d.RetryJoin) == 0 {
-		d.Kind = cmp.Or(d.Kind, old.Kind)
 	}
 	d.Rollback = cmp.Or(d.Rollback, &c.Rollback)
 	d.LoadBalancerPort = cmp.Or(d.LoadBalancerPort, &c.Application.LoadBalancerPort)
@@ -299,8 +311,7 @@ func (d *decorator) noteChanges(config json.RawMessage) {
 	if d.converting() {
 		d.noteCarried()
 	} else if d.inherited != nil {
-		d.note("kept these consul-ecs settings from the input task definition (-kind %s): %s",
-			cmp.Or(d.Kind, clientKind), strings.Join(kept, ", "))
+		d.note("kept these consul-ecs settings from the input task definition (-kind %s): %s", d.Kind, strings.Join(kept, ", "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.earlier.Secrets)) {
 		used := slices.ContainsFunc(d.secrets(), func(s secretSetting) bool { return s.value == d.earlier.Secrets[name] })

@@ -36,11 +36,20 @@ func (d *decorator) mappedBy(port int) string {
 }
 
 // ownPortError is for a name port that the application holds. The module sidecar and the CDK library have the same text.
-const ownPortError = `name_ports: the service itself listens on port %[1]d, so its calls by name at that port would bypass the mesh.
+func (d *decorator) ownPortError(port int) error {
+	other := fmt.Sprintf("If not, give it a list of its own without %d: -name-port overrides -config and the input, "+
+		"and -name-port none is the empty list.", port)
+	if d.file.setsPorts {
+		other = fmt.Sprintf("Or give the services that it calls another port in %s, and call them there.", d.ServicesFile)
+	}
+	return fmt.Errorf(ownPortText, port, other)
+}
+
+const ownPortText = `name_ports: the service itself listens on port %[1]d, so its calls by name at that port would bypass the mesh.
 Choose one:
   - If it calls names at that port, bind it to 127.0.0.1 and set -listen loopback, or move it to port N and set -listen port:N.
-  - If not, give it a list of its own without %[1]d: -name-port overrides the file and the input, and -name-port none is the empty list.
-  - A cluster that finds its peers by name needs that list too, and calls others at localhost, with -upstream SERVICE:9191`
+  - %[2]s
+  - A cluster that finds its peers by name needs a list without that port, and calls others at localhost, with -upstream SERVICE:9191`
 
 // checkNames checks name_ports, listen and outside. taken has the owners of the task's ports.
 func (d *decorator) checkNames(taken map[int]string) error {
@@ -67,7 +76,7 @@ func (d *decorator) checkNames(taken map[int]string) error {
 		case port < 1 || port > math.MaxUint16:
 			return fmt.Errorf("name_ports: %d is not a port from 1 to 65535", port)
 		case d.Listen == "" && (port == *d.Port || d.hasNamedPort(port)):
-			return fmt.Errorf(ownPortError, port)
+			return d.ownPortError(port)
 		case port == *d.Port:
 		case d.hasNamedPort(port) && !onLoopback:
 			return fmt.Errorf(`listen: the application and the proxy (name_ports) both need port %d: set listen to `+

@@ -131,7 +131,7 @@ func (d *decorator) checkPorts() error {
 		}
 	}
 	if err := d.checkNames(taken); err != nil {
-		return err
+		return d.withPortsOrigin(err)
 	}
 	return d.checkLoadBalancer(taken)
 }

@@ -24,7 +24,7 @@ const (
 
 // taskSettings are the settings of lictor task-definition. Each is a flag, and a key of the file of -config.
 type taskSettings struct {
-	Kind  string `json:"kind"` // "" is clientKind
+	Kind  string `json:"kind"` // chooseKind has the default
 	Proxy string `json:"proxy"`
 	Drain *bool  `json:"drain"`
 	Reset bool   `json:"reset"`
@@ -55,6 +55,7 @@ type taskSettings struct {
 	Region     string   `json:"region"`
 
 	OptionalPorts []string `json:"optional_ports"`
+	ServicesFile  string   `json:"services_file"`
 
 	SidecarLogGroup string `json:"sidecar_log_group"`
 
@@ -114,7 +115,8 @@ type setting struct {
 }
 
 var taskSettingFlags = []setting{
-	{"kind", "kind", textSetting, "The `kind` of task: sidecar (recommended), client (default) or controller"},
+	{"kind", "kind", textSetting,
+		"The `kind` of task: sidecar, client or controller (default: sidecar, or client for a task with a client agent)"},
 	{"proxy", "proxy", textSetting,
 		"The `name` of the proxy, for -kind sidecar. builtin carries HTTP, gRPC and TCP. envoy adds routes, " +
 			"sticky sessions, retries, and access rules by HTTP path or header (default: builtin, or envoy with -envoy-image)"},
@@ -143,6 +145,9 @@ var taskSettingFlags = []setting{
 	{"reset", "reset", boolSetting,
 		"Ignore the mesh settings that the task definition already has, and use only the options and -config"},
 	{"service", "service", textSetting, "The `name` of the service in the mesh (default: the task family in lower case)"},
+	{"services-file", "services_file", textSetting,
+		"Read the service's calls and protocol from this `file`. It gets all ports of the services that it calls as -name-port, and " +
+			"-rollback for HTTP and gRPC. Those two settings override the file. Example: -services-file mesh/services.yaml"},
 	{"port", "port", numberSetting, "The `port` on which the application listens (default: its only TCP port mapping)"},
 	{"named-port", "ports", listSetting,
 		"Name one of the service's several ports, as `name:port`. The first is the default port, unless you set -port. " +
@@ -286,13 +291,16 @@ func (g flagValues) add(s setting, text string) error {
 // settings merges the flags with the settings of a file, unless its name is empty. Flags override the file.
 func (g flagValues) settings(file string) (*taskSettings, error) {
 	var s taskSettings
+	var listed struct { // a pointer tells an empty list from none
+		NamePorts *[]int `json:"name_ports"`
+	}
 	if file != "" {
 		text, err := lictor.ReadBounded(file, maxTaskSettingsFile)
 		if err == nil {
 			text, err = textfile.Decode(text)
 		}
 		if err == nil {
-			err = fields.File(text, &s)
+			err = fields.File(text, &s, &listed)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
@@ -305,6 +313,9 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 	}
 	if wrong, _ := fields.Fill(g, maxTaskSettingsFile, &s); len(wrong) > 0 {
 		return nil, errors.New(wrong[0])
+	}
+	if s.NamePorts == nil && listed.NamePorts != nil && (len(*listed.NamePorts) > 0 || s.ServicesFile != "") {
+		s.NamePorts = append([]int{}, *listed.NamePorts...) // an empty list overrides the services file, but not the input
 	}
 	return &s, nil
 }

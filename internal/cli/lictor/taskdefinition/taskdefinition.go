@@ -30,7 +30,6 @@ read standard input.
 
 You can pass settings as options, or in a file for -config such as this one. Options override the file.
 
-  kind             = "sidecar"
   server_addr      = "https://server.lictor.internal:8501"
   server_id        = "SERVER-ID"
   https_ca_secret  = "arn:aws:secretsmanager:…:secret:lictor-ca-cert"
@@ -38,8 +37,10 @@ You can pass settings as options, or in a file for -config such as this one. Opt
 
 These are the values of -kind:
 
-  sidecar     adds consul-ecs-sidecar and consul-ecs-drain, and makes the application wait for the sidecar
-  client      runs a Consul client agent in the task, as in Consul's guide for ECS
+  sidecar     adds consul-ecs-sidecar and consul-ecs-drain, and makes the application wait for the sidecar.
+              This is the default
+  client      runs a Consul client agent in the task, as in Consul's guide for ECS.
+              This is the default with -retry-join, or if FILE has such an agent
   controller  needs no FILE, and defines the task that cleans up after stopped tasks without a client agent.
               Each ECS cluster needs one, unless Lictor's control plane does that work
 
@@ -58,7 +59,7 @@ func newCommand(readImage imageReader) *command.Command {
 		Name: "task-definition", Args: "FILE|-", Short: "Add the mesh to an ECS task definition",
 		Long: `It reads a task definition in JSON, and adds the sidecar: a container with a proxy that carries the task's
 calls. It changes nothing in AWS, so you register and deploy the result as usual.`,
-		Usual:   []string{"kind", "config", "o", "service", "name-port", "upstream", "rollback"},
+		Usual:   []string{"kind", "config", "o", "service", "services-file", "name-port", "upstream", "rollback"},
 		Details: details,
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&config, "config", "",
@@ -135,9 +136,9 @@ func decorate(text []byte, s taskSettings) (out []byte, notes []string, err erro
 		return nil, nil, err
 	}
 	for _, step := range []func() error{
-		d.normalize, d.undecorate, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask, d.completeContainers,
-		d.pinCommands, d.decorateAgents, d.decorateApps, d.traceContainers, d.moveCPU, d.addContainers, d.checkLimits, d.noteReadiness,
-		d.noteLoadBalancer, d.notePortName, d.noteMetrics,
+		d.normalize, d.undecorate, d.chooseKind, d.findFileSettings, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask,
+		d.completeContainers, d.pinCommands, d.decorateAgents, d.decorateApps, d.traceContainers, d.moveCPU, d.addContainers,
+		d.checkLimits, d.noteReadiness, d.noteLoadBalancer, d.notePortName, d.noteMetrics,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err
