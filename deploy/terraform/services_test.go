@@ -63,6 +63,26 @@ func TestSidecar_ServicesFileOverridesMesh(t *testing.T) {
 	}
 }
 
+func TestSidecar_DefaultRollbackYieldsToDependency(t *testing.T) {
+	tier.In(t, "ci:long")
+	waiting := webWith(`"healthCheck": {"command": ["CMD", "true"]},
+		"dependsOn": [{"containerName": "consul-ecs-drain", "condition": "HEALTHY"}]`)
+	var rollback bool
+	if validSidecar(t, `"container_definitions": `+waiting, `"services_file": "`+shopFile+`"`).local("rollback", &rollback); rollback {
+		t.Error("rollback is on, although the application waits for consul-ecs-drain")
+	}
+}
+
+func TestSidecar_CalledServiceIsMissing(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := stack{t, t.TempDir()}
+	s.write("services.yaml", "services: { web: { calls: [db] } }")
+	_, failed := sidecarPlan(t, `"container_definitions": `+simple, fmt.Sprintf(`"services_file": %q`, filepath.Join(s.dir, "services.yaml")))
+	if want := `web: services_file: it calls "db", but`; !strings.Contains(failed, want) {
+		t.Errorf("the error is %q, want %q", failed, want)
+	}
+}
+
 func TestServices_ForwardsEveryVariable(t *testing.T) {
 	tier.In(t, "ci:long")
 	m := read(t, "services")
@@ -114,7 +134,8 @@ func (s stack) write(name, text string) {
 }
 
 func (s stack) terraform(args ...string) (string, error) {
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(installed.Tool(s.t, "terraform"), "bin", "terraform"), append(args, "-no-color")...)
+	program := filepath.Join(installed.Tool(s.t, "terraform"), "bin", "terraform")
+	cmd := exec.CommandContext(s.t.Context(), program, append(args, "-no-color")...)
 	cmd.Dir = s.dir
 	cmd.Env = []string{"CHECKPOINT_DISABLE=1", "AWS_EC2_METADATA_DISABLED=true", "HOME=" + s.dir}
 	out, err := cmd.CombinedOutput()
@@ -162,7 +183,7 @@ module "mesh" {
 }
 
 output "web" { value = module.mesh.services["web"].container_definitions }
-output "target" { value = "${module.mesh.services["web"].load_balancer.container_name}:${module.mesh.services["web"].load_balancer.container_port}" }
+output "target" { value = join(":", values(module.mesh.services["web"].load_balancer)) }
 output "keys" { value = join(",", keys(module.mesh.services["api"].container_map)) }
 `
 

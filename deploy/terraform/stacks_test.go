@@ -66,6 +66,11 @@ var refusedStacks = []struct{ containers, settings, cause string }{
 	{simple, `{"proxy": "nginx"}`, "builtin or envoy"},
 	{simple, `{"apps": ["wbe"]}`, "wbe"},
 	{simple, `{"rollback": true, "drain": false}`, "keeps the old tasks"},
+	{simple, withFile(`"rollback": true, "drain": false`), "keeps the old tasks"},
+	{simple, withFile(`"service": "wbe"`), `services.yaml has no service "wbe"`},
+	{simple, withFile(`"service": "wbe", "name_ports": [81], "rollback": false`), `services.yaml has no service "wbe"`},
+	{simple, withFile(`"port": 80`), `would bypass the mesh[^$]*listen.*\n *- Or give .* another port in \S*services.yaml.*\n *- A cluster`},
+	{simple, withFile(`"upstreams": ["db:5432"]`), `the ports of the services that it calls in \S*services.yaml`},
 	{simple, `{"load_balancer_port": 20080, "port": 0}`, "no port to relay the calls to"},
 	{simple, `{"load_balancer_port": 20080, "listen": "loopback", "outside": "closed"}`, "opens the application to callers outside"},
 	{simple, `{"load_balancer_port": 9090}`, "the application itself listens at port 9090"},
@@ -95,7 +100,13 @@ var refusedStacks = []struct{ containers, settings, cause string }{
 var cdkNames = strings.NewReplacer(
 	"name_ports", "namePorts", "load_balancer_port_name", "loadBalancerPortName", "load_balancer_port", "loadBalancerPort",
 	"agents_wait", "agentsWait", "start_timeout", "startTimeout", "mesh_cpu", "meshCpu", "sidecar_log_group", "sidecarLogGroup",
+	"services_file", "servicesFile", `"service":`, `"name":`,
 )
+
+// withFile returns settings with shopFile. Each is a member of a JSON object.
+func withFile(settings ...string) string {
+	return "{" + strings.Join(append(settings, `"services_file": "`+shopFile+`"`), ", ") + "}"
+}
 
 // The command is the reference. The tests of deploy/cdk compare with its results in a file, so that these need only Go.
 func TestStacks_SameContainers(t *testing.T) {
@@ -183,6 +194,17 @@ func TestStacks_SameContainers(t *testing.T) {
 		{"rollback with the default health check", several, `{"rollback": true, "port": 80}`, false},
 		{"rollback with a slow start", checked(`"startPeriod": 300, "interval": 60, "retries": 10`), `{"rollback": true}`, false},
 		{"rollback with the slowest start", checked(`"startPeriod": 300, "interval": 300, "retries": 10`), `{"rollback": true}`, false},
+		{"a services file", simple, withFile(), false},
+		{"a services file for gRPC without calls", simple, withFile(`"service": "api"`), false},
+		{"a services file for TCP", simple, withFile(`"service": "db"`), false},
+		{"a services file for TCP with rollback", simple, withFile(`"service": "db", "rollback": true`), false},
+		{"a services file for a job", migration, withFile(`"service": "job"`), false},
+		{"a services file for a service's task without a port", migration, withFile(), false},
+		{"a services file that is overridden", simple, withFile(`"name_ports": [81], "rollback": false`), false},
+		{"a services file without drain", simple, withFile(`"drain": false`), false},
+		{"a services file for a transparent task", limited, withFile(`"transparent": true`), true},
+		{"a services file with the service's own port", simple, withFile(`"port": 80, "listen": "loopback"`), false},
+		{"a services file and a slow start", checked(`"startPeriod": 300, "interval": 60, "retries": 10`), withFile(), false},
 		{"a load balancer's port", simple, `{"load_balancer_port": 20080}`, false},
 		{"a load balancer's low port", simple, `{"load_balancer_port": 80}`, false},
 		{"a load balancer at the service's port", simple, `{"load_balancer_port": 9090, "listen": "loopback"}`, false},

@@ -52,15 +52,13 @@ export interface ControlPlaneProps extends SharedProps {
   /** E-mail addresses that the alarms notify, beside the parameter AlarmActions. Each has to confirm the message that AWS sends to it. */
   readonly alarmEmails?: List<string>;
   /**
-   * Whether the name of the audit log's group ends in the stack's ID. Set it for new servers.
+   * Whether the name of the audit log's group ends in the stack's ID. Set true for new servers, and false for existing ones that lack it.
    *
    * That group outlives the stack, so with a fixed name it can block the next deployment after a first one has failed. A change starts
-   * a new group, and keeps the old one.
-   *
-   * @default false, with a warning
+   * a new group, and keeps the old one. The CDK cannot tell a new stack from an old one, so there is no default.
    */
-  readonly uniqueAuditLog?: boolean;
-  /** Whether the audit log records accepted status reports. Denied and failed ones are always recorded. @default true */
+  readonly uniqueAuditLog: boolean;
+  /** Whether the audit log records accepted status reports. Denied and failed ones are always recorded. @default false */
   readonly auditReports?: boolean;
   /** Execution roles that services share. They get one managed policy for all sidecars, in place of an inline policy from each stack. */
   readonly executionRoles?: List<IRole>;
@@ -77,6 +75,7 @@ class ControlPlaneMesh extends Mesh {
 
   constructor(scope: Construct, private readonly servers: ControlPlaneProps, props: MeshProps) {
     super(scope, 'Mesh', props);
+    this.hasTaskLogGroup = true;
     if (servers.executionRoles?.length) this.executionPolicy = createSharedPolicy(scope, props, servers.executionRoles);
   }
 
@@ -106,6 +105,13 @@ class ControlPlaneMesh extends Mesh {
   }
 }
 
+/** Throws for a size that Fargate lacks because of a default. The template's rule would report it only during the deployment. */
+function validateSize({ Cpu = '512', Memory = '1024' }: Readonly<Record<string, string>> = {}): void {
+  if ((Number(Cpu) > 512 && Memory === '1024') || (Cpu === '512' && Number(Memory) > 4096)) {
+    throw new Error(`parameters: Fargate has no task with Cpu ${Cpu} and Memory ${Memory}: set both, such as to 1024 and 2048`);
+  }
+}
+
 /** The servers, as a nested stack of control-plane.yaml. */
 export class ControlPlane extends Construct {
   /** The mesh of these servers. Its services are deployed after the servers are healthy. */
@@ -124,10 +130,6 @@ export class ControlPlane extends Construct {
       Annotations.of(this).addWarningV2('lictor:zones', message);
     }
     warnOfVpcOwner(this, props.cluster);
-    if (props.uniqueAuditLog === undefined) {
-      const remedy = 'Set uniqueAuditLog: true for new servers, or false for existing ones.';
-      Annotations.of(this).addWarningV2('lictor:auditLog', `If a first deployment fails, /ecs/${name}/audit can block the next. ${remedy}`);
-    }
     const derived = {
       Name: name,
       Cluster: props.cluster.clusterArn,
@@ -157,6 +159,9 @@ export class ControlPlane extends Construct {
     this.resource = stack.nestedStackResource as CfnResource;
     this.resource.node.addDependency(subnets.internetConnectivityEstablished);
     withPath(this, () => {
+      if (typeof props.uniqueAuditLog !== 'boolean') {
+        throw new Error('uniqueAuditLog: required: set true for new servers, or false to keep the audit log of existing ones');
+      }
       const repeated = Object.keys(props.parameters ?? {}).find((key) => key in derived);
       if (repeated) throw new Error(`parameters: ${repeated} follows from the construct's other properties: set it there`);
       match('alarmEmails', props.alarmEmails ?? [], /^[^@ ,]+@[^@ ,]+$/, 'one e-mail address');
@@ -164,6 +169,7 @@ export class ControlPlane extends Construct {
       match('roles', services, /^([a-z]+-gateway:)?[a-z0-9_-]+(\.[a-z0-9-]+)?$/, 'service[.namespace], in lower case');
       const long = Object.entries(derived).find(([, value]) => value?.length > 4096);
       if (long) throw new Error(`${long[0]}: a parameter has at most 4,096 bytes: list more in the file of lictor setup`);
+      validateSize(props.parameters);
       for (const [key, value] of Object.entries(parameters)) {
         const { allowedPattern, allowedValues, constraintDescription, type } = this.template.getParameter(key);
         const pattern = allowedPattern ?? allowedValues?.join('|');
@@ -186,6 +192,7 @@ export class ControlPlane extends Construct {
       ...outputs,
       consulEcsImage: props.consulEcsImage,
       consulEcsEnvoyImage: props.consulEcsEnvoyImage,
+      servicesFile: props.servicesFile,
       namePorts: props.namePorts,
       rollback: props.rollback,
       sidecarLogGroup: props.sidecarLogGroup,

@@ -10,9 +10,10 @@ import { type ExportedMeshProps, match, type MeshProps, type ServiceOptions, val
 import { hasDefaultMinimum, keepOldTasks } from './old-tasks';
 import { declaredPlaceWarnings } from './place';
 import { configuredPort, servicePort } from './ports';
-import { grantExecutionRole, tagTaskRole, useSharedPolicy } from './roles';
+import { grantExecutionRole, grantTaskLogGroup, tagTaskRole, taskLogGroup, useSharedPolicy } from './roles';
 import { rollsBack } from './rollback';
 import { addToRule, addToService, warnOfSharedRules } from './security-group';
+import { ServicesFile } from './services-file';
 import { withSidecar } from './sidecar';
 import { suppressVariables } from './suppressions';
 import { changed, withPath } from './synthesis';
@@ -23,18 +24,28 @@ import { binaryMount } from './trace';
 export class Mesh extends Construct {
   /** Returns the mesh of a stack of control-plane.yaml, or of a ControlPlane in another app. */
   static fromExports(scope: Construct, id: string, props: ExportedMeshProps): Mesh {
-    return new Mesh(scope, id, {
+    const mesh = new Mesh(scope, id, {
       ...props,
       serverId: Fn.importValue(`${props.name}-server-id`),
       serverAddr: Fn.importValue(`${props.name}-address`),
       caSecret: Fn.importValue(`${props.name}-ca-secret`),
       taskSecurityGroup: Fn.importValue(`${props.name}-task-security-group`),
     });
+    mesh.hasTaskLogGroup = true;
+    return mesh;
   }
 
   /** ID of the security group that all tasks share. */
   readonly taskSecurityGroup?: string;
 
+  /**
+   * Whether the log group /ecs/NAME/tasks is known to exist in this stack's account and region, as with the servers of the template.
+   *
+   * @jsii ignore
+   */
+  protected hasTaskLogGroup = false;
+
+  private readonly file?: ServicesFile;
   private readonly added = new Map<TaskDefinition, ServiceOptions>();
   /** The containers of each definition, without the mesh's. */
   private readonly ownContainers = new Map<TaskDefinition, CfnTaskDefinition['containerDefinitions']>();
@@ -55,6 +66,7 @@ export class Mesh extends Construct {
       validateLogGroup(props.sidecarLogGroup);
     });
     this.taskSecurityGroup = props.taskSecurityGroup;
+    this.file = withPath(this, () => (props.servicesFile === undefined ? undefined : new ServicesFile(props.servicesFile)));
   }
 
   /** Adds the sidecar, the roles' tags and permissions, and the shared security group. Containers may be added before or after. */
@@ -64,9 +76,11 @@ export class Mesh extends Construct {
     if (!(definition instanceof TaskDefinition)) {
       throw new Error(`${options.name}: add() needs a task definition that this app creates, with the aws-cdk-lib that lictor-cdk loads`);
     }
-    const namePorts = options.namePorts ?? (options.transparent ? [] : this.props.namePorts);
+    const described = withPath(definition, () => this.file?.defaultsOf(options.name));
+    const namePorts = options.namePorts ?? (options.transparent ? [] : (described ?? this.props).namePorts);
+    const fromFile = { rollback: described?.rollback ?? false, portsFile: options.namePorts ? undefined : this.file?.path };
     const sidecarLogGroup = options.sidecarLogGroup ?? this.props.sidecarLogGroup;
-    withPath(definition, () => this.addDefinition(definition, { ...options, namePorts, sidecarLogGroup }));
+    withPath(definition, () => this.addDefinition(definition, { ...options, namePorts, sidecarLogGroup }, fromFile));
     if (runner instanceof BaseService) {
       this.addService(runner, options);
     } else if ('eventRule' in runner && this.taskSecurityGroup) {
@@ -96,13 +110,27 @@ export class Mesh extends Construct {
    */
   protected sharedPolicyOf?(role: IRole): ManagedPolicy | undefined;
 
-  private grantSidecar(definition: TaskDefinition, options: ServiceOptions): void {
-    const policy = definition.executionRole && this.sharedPolicyOf?.(definition.executionRole);
-    if (policy) {
-      useSharedPolicy(definition, policy, this.props, options);
-    } else {
-      grantExecutionRole(definition, Stack.of(this), this.props, options);
+  /**
+   * Grants the execution role what the sidecar needs, and returns the sidecar's log group.
+   *
+   * A task does not start unless it can write its log. So the servers' group is the default only if a policy of this library allows it.
+   */
+  private grantSidecar(definition: TaskDefinition, options: ServiceOptions): string | undefined {
+    if (options.grantExecutionRole === false) return options.sidecarLogGroup;
+    const stack = Stack.of(this);
+    const wantsDefault = !options.sidecarLogGroup && this.hasTaskLogGroup && definition.stack.environment === stack.environment;
+
+    const shared = definition.executionRole && this.sharedPolicyOf?.(definition.executionRole);
+    if (shared) {
+      useSharedPolicy(definition, shared, this.props, options);
+      const isDeployed = shared.node.defaultChild !== undefined; // not with Role.customizeRoles
+      return wantsDefault && isDeployed ? taskLogGroup(this.props) : options.sidecarLogGroup;
     }
+
+    const policy = grantExecutionRole(definition, stack, this.props, options);
+    if (!policy || !wantsDefault) return options.sidecarLogGroup;
+    grantTaskLogGroup(policy, this.props);
+    return taskLogGroup(this.props);
   }
 
   private warnOfCluster(scope: Construct, cluster: ICluster): void {
@@ -151,7 +179,7 @@ export class Mesh extends Construct {
       .map((balancer) => balancer.containerPort);
   }
 
-  private addDefinition(definition: TaskDefinition, options: ServiceOptions): void {
+  private addDefinition(definition: TaskDefinition, options: ServiceOptions, fromFile: { rollback: boolean; portsFile?: string }): void {
     if (this.added.has(definition)) {
       if (isDeepStrictEqual(this.added.get(definition), options)) return;
       throw new Error('the task definition is already in the mesh with other options: give each service its own');
@@ -169,7 +197,7 @@ export class Mesh extends Construct {
     }
     if (options.transparent && !definition.isEc2Compatible) throw new Error('transparent: Fargate does not grant NET_ADMIN: use namePorts');
     if (options.tagRole ?? true) tagTaskRole(definition.taskRole, this.props, options);
-    if (options.grantExecutionRole ?? true) this.grantSidecar(definition, options);
+    const sidecarLogGroup = this.grantSidecar(definition, options);
     for (const [key, value] of scopeTags(options)) resource.tags.setTag(key, value);
     if (options.listen === 'trace') definition.addVolume({ name: binaryMount.sourceVolume });
 
@@ -179,10 +207,10 @@ export class Mesh extends Construct {
     resource.containerDefinitions = changed(definition, resource.containerDefinitions, (containers: Container[] = []) => {
       const { region } = definition.stack;
       const size = { cpu: resource.cpu, hasMemory: resource.memory !== undefined };
-      const task = { containers, ...size, balancedPorts: this.balancedPorts(definition), region, warn };
-      const rollback = rollsBack(containers, this.props, options);
+      const task = { containers, ...size, balancedPorts: this.balancedPorts(definition), region, warn, portsFile: fromFile.portsFile };
+      const rollback = rollsBack(containers, this.props, options, fromFile.rollback);
       if (rollback) this.servicesOf(definition).forEach((service) => keepOldTasks(service, this.defaultMinimums.has(service)));
-      return withSidecar(task, this.props, { ...options, rollback });
+      return withSidecar(task, this.props, { ...options, sidecarLogGroup, rollback });
     });
     const hasAppVariables = Object.keys(options.environment ?? {}).length > 0;
     if (this.props.suppressFindings && !hasAppVariables) suppressVariables(definition, this.ownContainers.get(definition));

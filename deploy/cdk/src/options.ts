@@ -8,9 +8,15 @@ export interface SharedProps {
   readonly consulEcsImage: string;
   /** The image for `proxy: 'envoy'`. @default consulEcsImage with `-envoy` appended to its repository */
   readonly consulEcsEnvoyImage?: string;
-  /** The default of each service's namePorts. A service that listens on one of them needs `listen`, or a list of its own. */
+  /**
+   * Path of the mesh's services.yaml, which gives each service the defaults of namePorts and rollback.
+   *
+   * A relative path starts at the app's working directory. `add` throws if the file lacks the service, or one that it calls.
+   */
+  readonly servicesFile?: string;
+  /** Without servicesFile, the default of each service's namePorts. A service that listens on one needs `listen`, or a list of its own. */
   readonly namePorts?: List<number>;
-  /** The default of each service's rollback. @default false */
+  /** The default of each service's rollback. @default - on for the protocols http, http2 and grpc of servicesFile */
   readonly rollback?: boolean;
   /** The default of each service's sidecarLogGroup. */
   readonly sidecarLogGroup?: string;
@@ -54,7 +60,11 @@ export interface ServiceOptions {
   readonly port?: number;
   /** Named ports, such as `['http:8080', 'grpc:9090']`. */
   readonly ports?: List<string>;
-  /** Ports at which the application calls other services by name. Its own port requires `listen`. @default those of the mesh */
+  /**
+   * Ports at which the application calls other services by name. Its own port requires `listen`.
+   *
+   * @default - all ports of the services that it calls in servicesFile, or without a file those of the mesh
+   */
   readonly namePorts?: List<number>;
   /** Where the application listens if another service's name needs its port: `loopback`, `trace` or `port:N`. */
   readonly listen?: 'loopback' | 'trace' | `port:${number}`;
@@ -105,9 +115,8 @@ export interface ServiceOptions {
   /**
    * Name of an existing log group for the mesh's containers, so that their metrics reach CloudWatch wherever the application logs.
    *
-   * The servers have `/ecs/NAME/tasks` for this.
-   *
-   * @default that of the mesh, or else the application's log, or a log router's own group if that keeps the metrics.
+   * @default that of the mesh. Without one, `/ecs/NAME/tasks` of a ControlPlane or of Mesh.fromExports, if `add` can grant it to the
+   * execution role. Otherwise the application's log, or a log router's own group if that keeps the metrics.
    * With 'none' they log as the application does, without a warning
    */
   readonly sidecarLogGroup?: string;

@@ -35,8 +35,8 @@ export function servicePort(apps: Container[], options: ServiceOptions): number 
   return configuredPort(options) ?? onlyPort(apps);
 }
 
-/** Derives a task's ports, and throws if they conflict. */
-export function taskPorts(containers: Container[], apps: Container[], options: ServiceOptions): Ports {
+/** Derives a task's ports, and throws if they conflict. file is the services.yaml from which namePorts come, if they do. */
+export function taskPorts(containers: Container[], apps: Container[], options: ServiceOptions, file?: string): Ports {
   const named = (options.ports ?? []).map((p) => p.toLowerCase());
   const numbers = named.map(portOf);
   const service = servicePort(apps, options);
@@ -45,19 +45,20 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
   if (options.listen && service === 0) throw new Error('listen: the service has no port: remove listen, or set port');
 
   const names = [...new Set(options.namePorts)].sort((a, b) => a - b);
+  const field = file ? `namePorts, the ports of the services that it calls in ${file}` : 'namePorts';
   const upstreams = (options.upstreams ?? []).map(portOf);
   const own = [service, ...numbers].filter((p) => p !== 0);
   const mapped = mappedPorts(containers);
   const proxy = [19000, 20000, 20300, Number(options.environment?.CONSUL_ECS_HEALTH_PORT ?? 22000)];
   upstreams.forEach((port, i) => requireFree('upstreams', [port], [...proxy, ...own, ...mapped, ...upstreams.slice(0, i)]));
   requireFree('port', [...own, ...mapped], proxy);
-  requireFree('namePorts', names, [...proxy, ...upstreams]);
+  requireFree(field, names, [...proxy, ...upstreams]);
   const moved = options.listen?.startsWith('port:') ? [portOf(options.listen)] : [];
   requireFree('listen', moved, [...proxy, ...upstreams, ...own, ...names]);
-  if (!options.listen) validateOwnPorts(names, own);
+  if (!options.listen) validateOwnPorts(names, own, file);
   const shared = names.filter((p) => p !== service && (numbers.includes(p) || containers.some((c) => maps(c, p))));
   const blocked = !options.listen || moved.length > 0 ? shared[0] : undefined;
-  if (blocked) throw new Error(`namePorts: a container listens on port ${blocked}: move it, or set listen to 'loopback' or 'trace'`);
+  if (blocked) throw new Error(`${field}: a container listens on port ${blocked}: move it, or set listen to 'loopback' or 'trace'`);
   const used = [...proxy, ...upstreams, ...own, ...names, ...moved];
   const second = secondPort(service, options, (port) => used.includes(port) || containers.some((c) => maps(c, port)));
   validatePortName(containers, second, options);
@@ -81,7 +82,7 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
 }
 
 /** Throws if an application without listen holds a name port. */
-function validateOwnPorts(names: number[], own: number[]): void {
+function validateOwnPorts(names: number[], own: number[], file?: string): void {
   const held = new Set(own.filter((port) => names.includes(port)));
   if (held.size === 0) return;
   const others = names.filter((port) => !held.has(port));
@@ -89,8 +90,11 @@ function validateOwnPorts(names: number[], own: number[]): void {
     `namePorts: the service itself listens on port ${[...held].join(', ')}, so its calls by name at that port would bypass the mesh. ` +
       'Choose one:',
     "- If it calls names at that port, bind it to 127.0.0.1 and set listen: 'loopback', or move it to port N and set listen: 'port:N'.",
-    `- If not, give it a list of its own, which overrides that of the mesh: namePorts: [${others.join(', ')}].`,
-    "- A cluster that finds its peers by name needs that list too, and calls others at localhost, with upstreams: ['SERVICE:9191'].",
+    file
+      ? `- Or give the services that it calls another port in ${file}, and call them there.`
+      : `- If not, give it a list of its own, which overrides that of the mesh: namePorts: [${others.join(', ')}].`,
+    "- A cluster that finds its peers by name needs a list without that port, and calls others at localhost, with " +
+      "upstreams: ['SERVICE:9191'].",
   ].join('\n'));
 }
 

@@ -55,8 +55,16 @@ function namesOf(role: IRole): string[] {
   return [role.roleArn, role.roleName, ...(fixedName ? [fixedName] : [])];
 }
 
-function taskLogGroup(mesh: MeshProps): string {
+/** Returns the name of the servers' log group for tasks. */
+export function taskLogGroup(mesh: MeshProps): string {
   return `/ecs/${mesh.name}/tasks`;
+}
+
+/** Adds the servers' log group for tasks to a policy of an execution role. */
+export function grantTaskLogGroup(policy: Policy, mesh: MeshProps): void {
+  const statement = logStatement(policy.stack, taskLogGroup(mesh));
+  policy.addStatements(statement);
+  if (mesh.suppressFindings) suppressWildcards(policy, [statement]);
 }
 
 /** Makes a task definition wait for the shared policy of its execution role, and grants a log group that this policy lacks. */
@@ -66,19 +74,23 @@ export function useSharedPolicy(definition: TaskDefinition, policy: ManagedPolic
   if (logGroup && logGroup !== taskLogGroup(mesh)) grant(definition, policy.stack, mesh, [logStatement(definition.stack, logGroup)]);
 }
 
-/** Lets the execution role pull the sidecar's image, read the CA certificate, and write to the sidecar's log group. */
-export function grantExecutionRole(definition: TaskDefinition, meshStack: Stack, mesh: MeshProps, options: ServiceOptions): void {
+/**
+ * Lets the execution role pull the sidecar's image, read the CA certificate, and write to the sidecar's log group.
+ *
+ * It returns the policy with these permissions. A role that this app cannot change has none.
+ */
+export function grantExecutionRole(task: TaskDefinition, meshStack: Stack, mesh: MeshProps, options: ServiceOptions): Policy | undefined {
   const { caSecret } = mesh;
   const logGroup = ownLogGroup(options);
   const statements = [
-    ...pullStatements(definition, sidecarImage(mesh, options)),
+    ...pullStatements(task, sidecarImage(mesh, options)),
     ...(caSecret ? [readStatement(caSecret)] : []),
-    ...(logGroup ? [logStatement(definition.stack, logGroup)] : []),
+    ...(logGroup ? [logStatement(task.stack, logGroup)] : []),
   ];
-  if (statements.length > 0) grant(definition, meshStack, mesh, statements);
+  return statements.length > 0 ? grant(task, meshStack, mesh, statements) : undefined;
 }
 
-function grant(definition: TaskDefinition, meshStack: Stack, mesh: MeshProps, statements: PolicyStatement[]): void {
+function grant(definition: TaskDefinition, meshStack: Stack, mesh: MeshProps, statements: PolicyStatement[]): Policy | undefined {
   const role = definition.executionRole ?? createExecutionRole(definition, mesh.permissionsBoundaryArn);
   // The role's default policy has each statement once for all services. But a third stack may be unable to refer to the mesh's, and
   // the default policy of an imported role can have the same name in two stacks.
@@ -94,6 +106,7 @@ function grant(definition: TaskDefinition, meshStack: Stack, mesh: MeshProps, st
   // A rule's target may pass only the roles that existed when it was created.
   const eventsRole = definition.node.tryFindChild('EventsRole');
   if (eventsRole instanceof Role) role.grantPassRole(eventsRole);
+  return policy;
 }
 
 function createExecutionRole(definition: TaskDefinition, boundary?: string): IRole {
@@ -107,9 +120,9 @@ function refersToResource(stack: Stack, text: string): boolean {
 }
 
 /** Adds statements to a role's default policy, and returns it. With Role.customizeRoles there is none. */
-function addToDefaultPolicy(role: IRole, statements: PolicyStatement[]): Construct | undefined {
+function addToDefaultPolicy(role: IRole, statements: PolicyStatement[]): Policy | undefined {
   for (const statement of statements) role.addToPrincipalPolicy(statement);
-  return role.node.tryFindChild('DefaultPolicy');
+  return role.node.tryFindChild('DefaultPolicy') as Policy | undefined;
 }
 
 /** Adds statements to the one policy that a definition's stack has for a role, and returns it. An immutable role has none. */

@@ -1,11 +1,20 @@
-import { applications, type Container } from './application';
+import { applications, type Container, followed } from './application';
 import type { MeshProps, ServiceOptions } from './options';
 import { servicePort } from './ports';
 
 /** Reports whether a task has rollback. It skips a task without a port, which gets no calls to judge it by. */
-export function rollsBack(containers: Container[], mesh: MeshProps, options: ServiceOptions): boolean {
-  if (!(options.rollback ?? mesh.rollback)) return false;
-  return servicePort(applications(containers, options.apps), options) !== 0;
+export function rollsBack(containers: Container[], mesh: MeshProps, options: ServiceOptions, byDefault: boolean): boolean {
+  const explicit = options.rollback ?? mesh.rollback;
+  if (!(explicit ?? byDefault)) return false;
+  const apps = applications(containers, options.apps);
+  const port = servicePort(apps, options);
+  if (port === 0) return false;
+  // The default yields to the settings that rollback contradicts.
+  return explicit ?? (options.drain !== false && !followed(containers, apps, port).some(waitsForDrain));
+}
+
+function waitsForDrain(container: Container): boolean {
+  return container.dependsOn?.some((d) => d.containerName === 'consul-ecs-drain' && d.condition === 'HEALTHY') ?? false;
 }
 
 /** Throws if a task cannot keep the old tasks of a deployment running. The mesh follows the health of synced. */
@@ -14,7 +23,7 @@ export function validateRollback(synced: Container[], options: ServiceOptions): 
     const remedy = 'remove drain: false, or set rollback: false';
     throw new Error(`rollback: the health check of consul-ecs-drain keeps the old tasks running: ${remedy}`);
   }
-  const waiting = synced.find((c) => c.dependsOn?.some((d) => d.containerName === 'consul-ecs-drain' && d.condition === 'HEALTHY'));
+  const waiting = synced.find(waitsForDrain);
   if (waiting) {
     const cause = `consul-ecs-drain becomes healthy only after the task has had calls, and those wait for container "${waiting.name}"`;
     throw new Error(`rollback: ${cause}: remove its dependency`);

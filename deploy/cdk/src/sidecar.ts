@@ -32,6 +32,8 @@ export interface Task {
   /** The ports to which load balancers send requests. */
   readonly balancedPorts: (number | undefined)[];
   readonly region: string;
+  /** The services.yaml from which namePorts come, for errors. */
+  readonly portsFile?: string;
   readonly warn: (id: string, message: string) => void;
 }
 
@@ -44,7 +46,7 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
   if (appMesh) throw new Error(`the task is in App Mesh: remove the container ${appMesh.name} and the dependencies on it`);
   const apps = applications(containers, options.apps);
   if (!apps[0]) throw new Error('the task has no application container');
-  const derived = taskPorts(containers, apps, options);
+  const derived = taskPorts(containers, apps, options, task.portsFile);
   const ports = { ...derived, optional: derived.optional.filter((port) => !task.balancedPorts.includes(port)) };
   const synced = followed(containers, apps, ports.service);
   if (options.rollback) validateRollback(synced, options);

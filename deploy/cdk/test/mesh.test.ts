@@ -16,7 +16,11 @@ const image = ecs.ContainerImage.fromRegistry('web:1');
 const assumedBy = new iam.ServicePrincipal('ecs-tasks.amazonaws.com');
 const roleArn = 'arn:aws:iam::123456789012:role/shared';
 const images = { consulImage: 'consul:1', consulEcsImage: 'consul-ecs:1' };
-const servers = { ...images, admins: ['arn:aws:sts::111122223333:assumed-role/Admin/alice', 'arn:aws:iam::111122223333:user/bob'] };
+const servers = {
+  ...images,
+  admins: ['arn:aws:sts::111122223333:assumed-role/Admin/alice', 'arn:aws:iam::111122223333:user/bob'],
+  uniqueAuditLog: false,
+};
 const settings = {
   name: 'lictor',
   serverId: 'lictor',
@@ -75,7 +79,8 @@ for (const line of readFileSync('test/definitions.jsonl', 'utf8').trim().split('
     const resource = task.node.defaultChild as ecs.CfnTaskDefinition;
     resource.containerDefinitions = c.containers;
     const generate = () => {
-      new Mesh(stack, 'Mesh', settings).add(task, { name: 'web', ...c.options });
+      const { servicesFile, ...options } = c.options;
+      new Mesh(stack, 'Mesh', { ...settings, servicesFile }).add(task, { name: 'web', ...options });
       return stack.resolve(resource.containerDefinitions);
     };
     if (c.refused) {
@@ -250,7 +255,8 @@ test('a service in another stack imports from the servers, but not its image', (
   assert.equal(sidecar.Image, images.consulEcsImage);
   assert.match(sidecar.Environment[0].Value['Fn::ImportValue'], /Address/);
   assert.deepEqual(sidecar.Environment[3], { Name: 'CONSUL_ECS_NAME_PORTS', Value: '8080' });
-  for (const c of [own, sidecar]) assert.match(c.LogConfiguration.Options['awslogs-group']['Fn::ImportValue'], /Logs/);
+  assert.match(own.LogConfiguration.Options['awslogs-group']['Fn::ImportValue'], /Logs/);
+  assert.equal(sidecar.LogConfiguration.Options['awslogs-group'], '/ecs/lictor/tasks');
   Template.fromStack(stack).hasResourceProperties('AWS::CloudFormation::Stack', {
     Parameters: { Roles: { 'Fn::Join': ['', ['{"', arnOf('Listed'), '":["web"]}']] } },
   });
@@ -409,7 +415,7 @@ test('an execution role of a base stack gets one policy beside the services', ()
   const team = new Stack(app, 'Team');
   for (const name of ['web', 'api']) mesh.add(definition(team, name, { executionRole }), { name });
   const template = Template.fromStack(team);
-  const PolicyDocument = { Statement: [{ Action: 'secretsmanager:GetSecretValue' }] };
+  const PolicyDocument = { Statement: [{ Action: 'secretsmanager:GetSecretValue' }, { Action: ['logs:CreateLogStream', 'logs:PutLogEvents'] }] };
   template.resourcePropertiesCountIs('AWS::IAM::Policy', { PolicyDocument }, 1);
   template.allResources('AWS::ECS::TaskDefinition', { DependsOn: [Match.stringLikeRegexp('LictorSidecar')] });
 });
@@ -561,14 +567,29 @@ test('Mesh warns of a service in a cluster or VPC that its properties do not nam
   assert.deepEqual(warned(stack, 'cannot reach the servers'), ['/Shop/Remote']);
 });
 
-test('ControlPlane warns until uniqueAuditLog is chosen', () => {
-  for (const uniqueAuditLog of [undefined, false, true]) {
+test('ControlPlane requires uniqueAuditLog', () => {
+  for (const uniqueAuditLog of [undefined as never, false, true]) {
     const { stack, cluster } = setUp();
-    const plane = new ControlPlane(stack, 'Lictor', { ...servers, cluster, uniqueAuditLog });
-    assert.deepEqual(warned(stack, 'uniqueAuditLog'), uniqueAuditLog === undefined ? [`/${plane.node.path}`] : []);
+    const create = () => new ControlPlane(stack, 'Lictor', { ...servers, cluster, uniqueAuditLog });
+    if (uniqueAuditLog === undefined) {
+      assert.throws(create, /Shop.Lictor: uniqueAuditLog: required/); // JavaScript has no compiler to report it
+      continue;
+    }
+    create();
     const [nested] = resources(Template.fromStack(stack), 'CloudFormation::Stack');
     assert.equal(nested.Parameters.UniqueAuditLog, uniqueAuditLog ? 'true' : undefined);
   }
+});
+
+test('ControlPlane refuses a size that a default makes invalid', () => {
+  const create = (parameters: Record<string, string>) => () => {
+    const { stack, cluster } = setUp();
+    return new ControlPlane(stack, 'Lictor', { ...servers, cluster, parameters });
+  };
+  assert.throws(create({ Cpu: '1024' }), /no task with Cpu 1024 and Memory 1024/);
+  assert.throws(create({ Memory: '8192' }), /no task with Cpu 512 and Memory 8192/);
+  assert.doesNotThrow(create({ Memory: '4096' }));
+  assert.doesNotThrow(create({ Cpu: '1024', Memory: '8192' }));
 });
 
 test('a log that loses the metrics causes a warning', () => {

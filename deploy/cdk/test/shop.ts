@@ -3,7 +3,9 @@ import { App, Stack } from 'aws-cdk-lib';
 import { Cluster, ContainerImage } from 'aws-cdk-lib/aws-ecs';
 import { ApplicationLoadBalancedFargateService } from 'aws-cdk-lib/aws-ecs-patterns';
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import { ControlPlane } from '../src';
 
@@ -26,11 +28,15 @@ export function shop(context?: Record<string, unknown>) {
 export function followGuide(target: Shop, replacements: Record<string, string> = {}): Shop {
   const page = readFileSync(`${process.env.LICTOR_TEST_DOCS ?? '../../docs'}/ecs/cdk.md`, 'utf8');
   let block = /```ts\nimport .*?\n(.*?)```/s.exec(page)?.[1] ?? assert.fail('the guide has no block with an import');
-  for (const [text, replacement] of Object.entries(replacements)) {
+  const directory = mkdtempSync(join(tmpdir(), 'lictor-'));
+  const file = join(directory, 'services.yaml');
+  writeFileSync(file, /```yaml\n(.*?)```/s.exec(page)?.[1] ?? assert.fail('the guide has no services file'));
+  for (const [text, replacement] of Object.entries({ ...replacements, "'mesh/services.yaml'": JSON.stringify(file) })) {
     assert.ok(block.includes(text), `the guide's block lacks ${text}`);
     block = block.replace(text, replacement);
   }
   const run = compileFunction(block, ['ControlPlane', 'cluster', 'web', 'api']);
   run.call(target.stack, ControlPlane, target.cluster, target.web, target.api);
+  rmSync(directory, { recursive: true });
   return target;
 }

@@ -78,7 +78,7 @@ locals {
     %{~else~}
     - If not, give it a list of its own, which overrides that of mesh: name_ports = [${join(", ", [for port in local.sidecar_name_ports : port if !contains(local.held_ports, port)])}].
     %{~endif~}
-    - A cluster that finds its peers by name needs that list too, and calls others at localhost, with upstreams = ["SERVICE:9191"].
+    - A cluster that finds its peers by name needs a list without that port, and calls others at localhost, with upstreams = ["SERVICE:9191"].
   TEXT
 }
 
