@@ -246,7 +246,8 @@ func (w *world) explain(ctx context.Context, err error) error {
 		err = cause
 	}
 	var failed *commandError
-	if err != nil && len(w.servers) > 0 && !errors.As(err, &failed) {
+	ofOwnTask := len(w.own) > 0 && w.tasks != nil && context.Cause(ctx) == nil
+	if err != nil && len(w.servers) > 0 && !errors.As(err, &failed) && !ofOwnTask {
 		if log, readErr := os.ReadFile(w.logOf(w.servers[0])); readErr == nil {
 			err = fmt.Errorf("%w\nlast lines of the log of %s:\n%s", err, w.servers[0].name, log[max(0, len(log)-2048):])
 		}

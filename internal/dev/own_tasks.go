@@ -138,6 +138,11 @@ func (w *world) runOwnTasks(ctx context.Context) error {
 		step{"lictor task-definition", w.generateOwnTasks},
 		step{"start the ECS emulator", w.startOwnECS},
 	)
+	// The deployment of a service with rollback waits for the controller's reports.
+	if err == nil && slices.ContainsFunc(w.own, func(t *ownTask) bool { return t.sidecarSetting("CONSUL_ECS_ROLLBACK") == "true" }) {
+		start := func(ctx context.Context) (string, error) { return "it reports deployments", w.startController(ctx) }
+		err = w.report.do(ctx, step{"start the controller", start})
+	}
 	if err != nil {
 		return err
 	}
