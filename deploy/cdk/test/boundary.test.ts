@@ -9,7 +9,8 @@ import { ControlPlane, Mesh } from '../src';
 process.env.CDK_VALIDATION = 'false'; // the CDK's own linter of templates would take most of the time
 
 const arn = 'arn:aws:iam::123456789012:policy/Boundary';
-const servers = { consulImage: 'consul:1', consulEcsImage: 'consul-ecs:1', admins: ['arn:aws:iam::123456789012:role/Admin'] };
+const admins = ['arn:aws:iam::123456789012:role/Admin'];
+const servers = { consulImage: 'consul:1', consulEcsImage: 'consul-ecs:1', admins, uniqueAuditLog: true };
 
 interface Case {
   readonly permissionsBoundaryArn?: string;

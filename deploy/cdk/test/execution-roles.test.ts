@@ -21,7 +21,8 @@ function setUp(newRole: (stack: Stack) => iam.IRole, consulEcsImage = `${registr
   const cluster = new ecs.Cluster(base, 'Cluster');
   const role = newRole(base);
   const servers = new Stack(app, 'Servers');
-  const { mesh } = new ControlPlane(servers, 'Lictor', { cluster, admins, consulImage: 'c:1', consulEcsImage, executionRoles: [role] });
+  const props = { cluster, admins, consulImage: 'c:1', consulEcsImage, uniqueAuditLog: true };
+  const { mesh } = new ControlPlane(servers, 'Lictor', { ...props, executionRoles: [role] });
   return { app, servers, role, mesh };
 }
 
@@ -68,7 +69,7 @@ test('a task waits for the shared policy, and still gets what that lacks', () =>
   mesh.add(definition(servers, 'Api', iam.Role.fromRoleName(servers, 'Other', 'other')), { name: 'api', tagRole: false });
 
   const statements = policies(app, 'AWS::IAM::Policy').map((policy) => [policy.Roles[0], policy.PolicyDocument.Statement.length]);
-  assert.deepEqual(Object.fromEntries(statements), { shared: 1, other: 3 });
+  assert.deepEqual(Object.fromEntries(statements), { shared: 1, other: 4 });
   const DependsOn = Match.arrayWith([Match.stringLikeRegexp('LictorExecutionPolicy')]);
   Template.fromStack(servers).hasResource('AWS::ECS::TaskDefinition', { DependsOn });
 });

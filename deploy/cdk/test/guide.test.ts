@@ -65,7 +65,10 @@ const cases: { name: string; replace?: Record<string, string>; change?: (target:
   },
   {
     name: "the app's variables for the sidecar, and servers that admit everybody, are reported",
-    replace: { "name: 'web'": "name: 'web', environment: { TOKEN: 'secret' }", 'Cpu:': "LoadBalancerClients: '0.0.0.0/0', Cpu:" },
+    replace: {
+      "name: 'web'": "name: 'web', environment: { TOKEN: 'secret' }",
+      'cluster,': "cluster, parameters: { LoadBalancerClients: '0.0.0.0/0' },",
+    },
     added: [variables, 'EC23 Shop/Lictor/Servers/Template/LoadBalancerGroup'],
   },
 ];
@@ -107,7 +110,7 @@ test('an invalid service is still reported with its path', () => {
 test("the block passes its settings to the servers, and accepts a fork's images", () => {
   const { stack } = followGuide(shop(), { '${this.account}.dkr.ecr.${this.region}.amazonaws.com': 'ghcr.io/acme/lictor' });
   const template = Template.fromStack(stack);
-  template.hasResourceProperties('AWS::CloudFormation::Stack', { Parameters: { AuditReports: 'false' } });
+  template.hasResourceProperties('AWS::CloudFormation::Stack', { Parameters: { UniqueAuditLog: 'true' } });
   template.allResourcesProperties('AWS::ECS::Service', { DeploymentConfiguration: { MinimumHealthyPercent: 100 } });
   assert.match(JSON.stringify(template), /"ghcr.io\/acme\/lictor\/consul-ecs-envoy:\d/);
   assert.doesNotMatch(JSON.stringify(template), /"ecr:/);

@@ -415,7 +415,8 @@ test('an execution role of a base stack gets one policy beside the services', ()
   const team = new Stack(app, 'Team');
   for (const name of ['web', 'api']) mesh.add(definition(team, name, { executionRole }), { name });
   const template = Template.fromStack(team);
-  const PolicyDocument = { Statement: [{ Action: 'secretsmanager:GetSecretValue' }, { Action: ['logs:CreateLogStream', 'logs:PutLogEvents'] }] };
+  const actions = ['secretsmanager:GetSecretValue', ['logs:CreateLogStream', 'logs:PutLogEvents']];
+  const PolicyDocument = { Statement: actions.map((Action) => ({ Action })) };
   template.resourcePropertiesCountIs('AWS::IAM::Policy', { PolicyDocument }, 1);
   template.allResources('AWS::ECS::TaskDefinition', { DependsOn: [Match.stringLikeRegexp('LictorSidecar')] });
 });

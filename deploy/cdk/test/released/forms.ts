@@ -99,6 +99,7 @@ export function forms(stack: Stack): void {
     consulImage: 'consul:1',
     namePorts: Object.freeze([9090]),
     strict: true,
+    uniqueAuditLog: false, // the changelog's step for existing servers
     vpcSubnets: { subnetType: ec2.SubnetType.PUBLIC },
   });
   servers.template.getResource('ServerRole').addPropertyOverride('MaxSessionDuration', 7200);

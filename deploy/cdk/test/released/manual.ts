@@ -22,6 +22,7 @@ export class Manual extends Stack {
       consulImage: `${registry}/consul:0.7.0`,
       consulEcsImage: `${registry}/consul-ecs:0.7.0`,
       namePorts: [9090],
+      uniqueAuditLog: false, // the changelog's step for existing servers
     });
     mesh.add(web, { name: 'web' });
     mesh.add(api, { name: 'api', proxy: 'envoy', namePorts: [] }); // the changelog's step for a service that listens on a name port
