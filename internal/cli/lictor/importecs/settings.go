@@ -4,7 +4,7 @@ package importecs
 // the first deployment of a move must not change how a service is called or deployed.
 type offeredSettings struct {
 	Servers, Service           string // where the settings belong
-	Recipient, AuditReports    string // of the servers
+	Recipient                  string // of the servers
 	Rollback, LoadBalancerPort string // of a service
 	TerraformDeploys           bool   // whether an apply deploys the revisions
 }
@@ -16,7 +16,6 @@ func settingsFor(tool string) offeredSettings {
 			Servers:          "`ControlPlane`",
 			Service:          "`mesh.add`",
 			Recipient:        "`alarmEmails: [\"ADDRESS\"]`",
-			AuditReports:     "`auditReports: false`",
 			Rollback:         "`rollback: true`",
 			LoadBalancerPort: "`loadBalancerPort: 20080`",
 		}
@@ -25,7 +24,6 @@ func settingsFor(tool string) offeredSettings {
 			Servers:          "the servers' stack",
 			Service:          "the service's template (docs/ecs/cloudformation.md)",
 			Recipient:        "`AlarmActions=TOPIC_ARN`",
-			AuditReports:     "`AuditReports=false`",
 			Rollback:         "the lines of an import with `-rollback`",
 			LoadBalancerPort: "the lines for `LoadBalancerPort=20080`",
 		}
@@ -35,7 +33,6 @@ func settingsFor(tool string) offeredSettings {
 		Servers:          "the module `control-plane`",
 		Service:          "the service's block",
 		Recipient:        "`alarm_emails = [\"ADDRESS\"]`",
-		AuditReports:     "`audit_reports = false`",
 		Rollback:         "`rollback = true`",
 		LoadBalancerPort: "`load_balancer_port = 20080`",
 		TerraformDeploys: tool != pipeline,

@@ -13,7 +13,7 @@ const settingsHeading = "## Settings that most teams want"
 
 // Each setting that the report offers has to exist under that name in the tool's module, library or template.
 func TestReport_OffersSettings(t *testing.T) {
-	module := []string{"alarm_emails", "audit_reports", "rollback", "load_balancer_port"}
+	module := []string{"alarm_emails", "rollback", "load_balancer_port"}
 	for tool, tc := range map[string]struct {
 		sources, declaration string
 		settings             []string
@@ -22,10 +22,10 @@ func TestReport_OffersSettings(t *testing.T) {
 		terraformModules: {sources: "terraform/*/*.tf", declaration: `variable "NAME"`, settings: module},
 		pipeline:         {sources: "terraform/*/*.tf", declaration: `variable "NAME"`, settings: module},
 		cdk: {sources: "cdk/src/*.ts", declaration: "readonly NAME?:", settings: []string{
-			"alarmEmails", "auditReports", "executionRoles", "grantExecutionRole", "rollback", "loadBalancerPort",
+			"alarmEmails", "executionRoles", "grantExecutionRole", "rollback", "loadBalancerPort",
 		}},
 		cloudFormation: {sources: "cloudformation/*.yaml", declaration: " NAME:", settings: []string{
-			"AlarmActions", "AuditReports", "LoadBalancerPort",
+			"AlarmActions", "LoadBalancerPort",
 		}},
 	} {
 		_, files := imported(t, "-from", shop, "-tool", tool)
