@@ -70,9 +70,9 @@ for (const { name, mesh = exported, role, options, logsToServers } of cases) {
 
     const template = Template.fromStack(stack);
     const [definition] = Object.values(template.findResources('AWS::ECS::TaskDefinition'));
-    const containers: Record<string, any>[] = definition?.Properties.ContainerDefinitions;
+    const containers: { LogConfiguration: { Options: Record<string, string> } }[] = definition?.Properties.ContainerDefinitions;
     const [app, sidecar] = containers.map((c) => c.LogConfiguration.Options);
-    assert.deepEqual(sidecar['awslogs-group'], logsToServers ? group : app['awslogs-group']);
+    assert.deepEqual(sidecar?.['awslogs-group'], logsToServers ? group : app?.['awslogs-group']);
     const policies = JSON.stringify([template.findResources('AWS::IAM::Policy'), template.findResources('AWS::IAM::ManagedPolicy')]);
     assert.equal(policies.includes(`:log-group:${group}:*`), logsToServers);
   });

@@ -398,7 +398,7 @@ provider "aws" {
                 policy, = iam.list_role_policies(RoleName=role["RoleName"])["PolicyNames"]
                 statements = iam.get_role_policy(RoleName=role["RoleName"], PolicyName=policy)["PolicyDocument"]["Statement"]
                 assert statements == [{"Effect": "Allow", "Action": ["iam:GetRole"], "Resource": [role["Arn"]]}], statements
-                flags += ["-server-id=lictor.%s.123456789012.lictor" % ecs.meta.region_name, "-service=" + demo]
+                flags += ["-server-id=lictor.%s.123456789012.lictor" % ecs.meta.region_name, "-service=" + demo, "-sidecar-log-group=/ecs/lictor/tasks"]
                 application = {
                     "name": demo, "image": IMAGES + "lictor:0.7.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
                     "command": ["-name", demo, "-upstream", "api=127.0.0.1:1234", "0.0.0.0:9090" if upstreams else "127.0.0.1:9090"],
