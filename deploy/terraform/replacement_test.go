@@ -39,6 +39,9 @@ func TestReplacement_NotByDataSources(t *testing.T) {
 		var check func(resource *hclsyntax.Block, body *hclsyntax.Body)
 		check = func(resource *hclsyntax.Block, body *hclsyntax.Body) {
 			for key, a := range body.Attributes {
+				if key == "depends_on" { // it orders the apply, and has no value that a plan compares
+					continue
+				}
 				if m.readsData(a.Expr) && !ignoresChanges(resource.Body, key) && !slices.Contains(updatedInPlace, resource.Labels[0]+"."+key) {
 					t.Errorf("%s: %s of %s uses a data source, which may replace it", name, key, address(resource))
 				}
