@@ -35,8 +35,7 @@ func TestDemo(t *testing.T) {
 	a.writePlatform(servers)
 	a.run("the state moves", demo.block("state rm module.cluster"))
 	a.run("entering the new stack", "cd ../platform")
-	a.expectDeletions("module.control_plane.aws_ecs_task_definition.server",
-		"module.services.aws_security_group.outbound", "module.services.aws_vpc_security_group_egress_rule.all")
+	a.expectDeletions("module.services.aws_security_group.outbound", "module.services.aws_vpc_security_group_egress_rule.all")
 	a.run("the servers get the guide's settings", "terraform apply")
 	a.awaitOutput("lictor connect consul kv get owner", "shop")
 
