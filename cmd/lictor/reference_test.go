@@ -19,8 +19,8 @@ var splitGroups = []string{"lictor import", "consul acl", "consul connect"}
 // Those of consul agent are not listed: TestReference_Settings checks its settings.
 var hiddenFlags = map[string][]string{
 	"lictor import ecs": {
-		"app", "envoy-image", "follow-secrets", "kind", "load-balancer-port", "named-port", "port", "script", "service", "task-role",
-		"token-secret", "transparent",
+		"app", "envoy-image", "follow-secrets", "kind", "load-balancer-port", "named-port", "port", "script", "service", "services-file",
+		"task-role", "token-secret", "transparent",
 	},
 	"consul join":                          {"wan"},
 	"consul operator autopilot set-config": {"disable-upgrade-migration", "redundancy-zone-tag", "upgrade-version-tag"},

@@ -112,19 +112,25 @@ func (w *world) readOwnTask(file TaskFile) (*ownTask, error) {
 // role returns the name of the task's role, which differs from those of the demo.
 func (t *ownTask) role() string { return "own-" + t.name }
 
-// setting returns a string of the settings, or "". Errors in them are left to lictor task-definition.
+// setting returns a string of the settings, or "".
 func (f TaskFile) setting(name string) string {
+	text, _ := f.value(name).(string)
+	return text
+}
+
+// value returns a value of the settings, or nil. Errors in them are left to lictor task-definition.
+func (f TaskFile) value(name string) any {
 	text, _ := textfile.Read(f.Settings)
 	settings, err := strict.File([]byte(text))
 	if err != nil {
-		return ""
+		return nil
 	}
 	for key, value := range settings.At {
-		if text, ok := value.(string); ok && strings.EqualFold(key, name) {
-			return text
+		if strings.EqualFold(key, name) {
+			return value
 		}
 	}
-	return ""
+	return nil
 }
 
 // runOwnTasks starts the user's tasks instead of the demo's, and prints how to use them.
@@ -223,7 +229,7 @@ func (w *world) generateOwnTask(ctx context.Context, t *ownTask) error {
 	if proxy := t.setting("proxy"); proxy != "" {
 		args = append(args, "-proxy", proxy) // -envoy sets only the default
 	}
-	if w.servicesFile != nil {
+	if w.servicesFile != nil && t.value("name_ports") == nil { // these are the task's own, and the file would override them
 		args = append(args, "-services-file", w.servicesFile.Path)
 	}
 	if t.generated, err = w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...); err != nil {

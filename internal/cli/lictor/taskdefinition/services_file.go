@@ -13,7 +13,7 @@ import (
 
 // fileState is what a run with -services-file keeps between its steps.
 type fileState struct {
-	// setsPorts and setsRollback are true for a setting that neither a flag nor -config has. The file then overrides the input, so
+	// setsPorts and setsRollback are true unless the user has overridden that setting. The file then overrides the input, so
 	// that a run on an earlier output follows its changes.
 	setsPorts, setsRollback bool
 }

@@ -147,7 +147,7 @@ var taskSettingFlags = []setting{
 	{"service", "service", textSetting, "The `name` of the service in the mesh (default: the task family in lower case)"},
 	{"services-file", "services_file", textSetting,
 		"Read the service's calls and protocol from this `file`. It gets all ports of the services that it calls as -name-port, and " +
-			"-rollback for HTTP and gRPC. Those two settings override the file. Example: -services-file mesh/services.yaml"},
+			"-rollback for HTTP and gRPC. Those two flags override the file. Example: -services-file mesh/services.yaml"},
 	{"port", "port", numberSetting, "The `port` on which the application listens (default: its only TCP port mapping)"},
 	{"named-port", "ports", listSetting,
 		"Name one of the service's several ports, as `name:port`. The first is the default port, unless you set -port. " +
@@ -291,21 +291,19 @@ func (g flagValues) add(s setting, text string) error {
 // settings merges the flags with the settings of a file, unless its name is empty. Flags override the file.
 func (g flagValues) settings(file string) (*taskSettings, error) {
 	var s taskSettings
-	var listed struct { // a pointer tells an empty list from none
-		NamePorts *[]int `json:"name_ports"`
-	}
 	if file != "" {
 		text, err := lictor.ReadBounded(file, maxTaskSettingsFile)
 		if err == nil {
 			text, err = textfile.Decode(text)
 		}
 		if err == nil {
-			err = fields.File(text, &s, &listed)
+			err = fields.File(text, &s)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 	}
+	_, portsInFlags := g["name_ports"]
 	if ports, _ := g["name_ports"].([]any); slices.Equal(ports, []any{none}) {
 		g = maps.Clone(g)
 		delete(g, "name_ports")
@@ -314,8 +312,8 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 	if wrong, _ := fields.Fill(g, maxTaskSettingsFile, &s); len(wrong) > 0 {
 		return nil, errors.New(wrong[0])
 	}
-	if s.NamePorts == nil && listed.NamePorts != nil && (len(*listed.NamePorts) > 0 || s.ServicesFile != "") {
-		s.NamePorts = append([]int{}, *listed.NamePorts...) // an empty list overrides the services file, but not the input
+	if s.ServicesFile != "" && !portsInFlags {
+		s.NamePorts = nil // pipeline_settings writes the mesh-wide list, which the services file overrides in Terraform too
 	}
 	return &s, nil
 }

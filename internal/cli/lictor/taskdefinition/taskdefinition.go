@@ -59,7 +59,7 @@ func newCommand(readImage imageReader) *command.Command {
 		Name: "task-definition", Args: "FILE|-", Short: "Add the mesh to an ECS task definition",
 		Long: `It reads a task definition in JSON, and adds the sidecar: a container with a proxy that carries the task's
 calls. It changes nothing in AWS, so you register and deploy the result as usual.`,
-		Usual:   []string{"kind", "config", "o", "service", "services-file", "name-port", "upstream", "rollback"},
+		Usual:   []string{"config", "o", "service", "services-file", "name-port", "upstream", "rollback"},
 		Details: details,
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&config, "config", "",
