@@ -9,12 +9,13 @@ import (
 var (
 	lostAddressText = textPattern(losesLastAddress.text)
 	deploymentText  = textPattern(needsDeployment.text)
+	withdrawnTexts  = []*regexp.Regexp{textPattern(withdrawnByPort.text), textPattern(withdrawnByOwnPort.text)}
 	earlyNameText   = textPattern(earlyName.text)
 )
 
 // textPattern returns a pattern with a group for each value in the text of an effect.
 func textPattern(text string) *regexp.Regexp {
-	values := strings.NewReplacer("%s", "(.+?)", regexp.QuoteMeta("{services}"), "(.+?)")
+	values := strings.NewReplacer("%s", "(.+?)", "%d", "(.+?)", regexp.QuoteMeta("{services}"), "(.+?)")
 	return regexp.MustCompile("^" + values.Replace(regexp.QuoteMeta(text)) + "$")
 }
 
@@ -22,6 +23,16 @@ func textPattern(text string) *regexp.Regexp {
 func LostService(warning string) string {
 	if match := lostAddressText.FindStringSubmatch(warning); match != nil {
 		return match[2]
+	}
+	return ""
+}
+
+// WithdrawnHost returns the host name of a warning that tasks lose it because of one of its ports, and "" for any other text.
+func WithdrawnHost(warning string) string {
+	for _, text := range withdrawnTexts {
+		if match := text.FindStringSubmatch(warning); match != nil {
+			return match[1]
+		}
 	}
 	return ""
 }

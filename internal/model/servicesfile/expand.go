@@ -163,7 +163,7 @@ func (x *expander) defaults(s *Service) {
 	d, path := x.begin(configentry.KindServiceDefaults, s.Name, s.Line)
 	defaults := cloned(d.ServiceDefaults)
 	if defaults.Protocol != "" && defaults.Protocol != s.Protocol {
-		x.fail(s.Line, "%s has the protocol %s here, but %s in %s", s.Name, s.Protocol, defaults.Protocol, path)
+		x.fail(s.Line, "%s has the protocol %s here, but %s in %s: state it only here", s.Name, s.Protocol, defaults.Protocol, path)
 	}
 	defaults.Protocol, defaults.Ports = s.Protocol, slices.Clone(defaults.Ports)
 	for _, p := range s.Ports[1:] {

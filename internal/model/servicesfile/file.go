@@ -18,6 +18,7 @@ type File struct {
 	Services  []*Service // in the order of the text
 
 	byName  map[string]*Service
+	byHost  map[string]*Service
 	callers map[string][]*Service // by the name of the called service
 }
 
@@ -40,6 +41,9 @@ type Port struct {
 
 // Service returns the service with a name, or nil.
 func (f *File) Service(name string) *Service { return f.byName[name] }
+
+// ServiceOf returns the service with a host name, or nil.
+func (f *File) ServiceOf(host string) *Service { return f.byHost[host] }
 
 // NamePorts returns all ports of the services that s calls, in ascending order.
 func (f *File) NamePorts(s *Service) []int {

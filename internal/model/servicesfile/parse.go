@@ -41,14 +41,14 @@ func Parse(path string, text []byte) (*File, error) {
 		return nil, r.err()
 	}
 
-	f := &File{Path: path, byName: map[string]*Service{}, callers: map[string][]*Service{}}
+	f := &File{Path: path, byName: map[string]*Service{}, byHost: map[string]*Service{}, callers: map[string][]*Service{}}
 	fields := r.fields(top, "the file", "owner", "services")
 	r.owner(f, fields["owner"])
 	if fields["services"] == nil {
 		r.fail(1, "the file lacks the key services")
 	}
 
-	calls, hosts := map[*Service][]item{}, map[string]*Service{}
+	calls := map[*Service][]item{}
 	for _, entry := range r.mapping(fields["services"], "services") {
 		if !serviceName.MatchString(entry.name) {
 			r.fail(entry.line, "%.80q is not a service name: use at most 63 lower-case letters, digits, - and _, "+
@@ -57,7 +57,7 @@ func Parse(path string, text []byte) (*File, error) {
 		s := &Service{Name: entry.name, Line: entry.line}
 		values := r.fields(entry.value, s.Name, "protocol", "port", "ports", "hosts", "calls")
 		r.ports(s, values)
-		r.hosts(s, values["hosts"], hosts)
+		r.hosts(s, values["hosts"], f.byHost)
 		calls[s] = r.list(values["calls"], "calls of "+s.Name)
 		f.Services, f.byName[s.Name] = append(f.Services, s), s
 	}

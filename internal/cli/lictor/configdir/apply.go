@@ -187,7 +187,7 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		out.line("", '!', partial)
 	}
 	s.showNamePorts(ctx, p, result)
-	if err := s.checkRemovedCalls(ctx, p, result); err != nil {
+	if err := errors.Join(s.checkRemovedCalls(ctx, p, result), s.checkNewPorts(ctx, p, result)); err != nil {
 		return unchanged(err)
 	}
 	notes := s.checkNewNames(ctx, p, result, opts.added)

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/servicesfile"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // showNamePorts prints the name_ports of the callers that the plan changes, and which of them need listen. That replaces the servers'
@@ -27,24 +28,31 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 		return
 	}
 	var registered map[string][]string // to spare a request for each caller of a new system
-	err := s.readCatalog(ctx, p, "services", &registered)
+	err := s.readCatalog(ctx, p.scope, "services", &registered)
 
 	shown := map[string]bool{}
 	command.Fprintf(s.env.Out, "\nWith their next deployment, these callers get their ports from %s:\n", servicesfile.Name)
 	for _, caller := range callers {
-		var own []int
+		var tasks []*proxycfg.NameTask
 		_, isRegistered := registered[caller.Name]
 		if err == nil && isRegistered {
-			own, err = s.ownPorts(ctx, p, caller.Name)
+			tasks, err = s.tasks(ctx, p.service(caller.Name))
 		}
 		ports := p.services.NamePorts(caller)
 		command.Fprintf(s.env.Out, "  %s: name_ports = [%s]\n", caller.Name, tasknames.JoinPorts(ports))
+		named, own := portsOf(tasks)
+		if named = withoutPorts(named, ports); len(named) > 0 {
+			if named = withoutPorts(named, p.removedPorts(caller.Name)); len(named) > 0 {
+				command.Fprintf(s.env.Out, "    its running tasks also have %s: if it still calls these ports, list those services in its calls too\n",
+					tasknames.JoinPorts(named))
+			}
+		}
 		own = slices.DeleteFunc(own, func(port int) bool { return !slices.Contains(ports, port) })
 		if len(own) > 0 {
 			command.Fprintf(s.env.Out, "    %s needs listen, since its application has port %s itself; "+
 				"see docs/ecs/names.md#the-applications-own-port\n", caller.Name, tasknames.JoinPorts(own))
 		}
-		shown[configentry.Service{Name: caller.Name, Scope: p.scope}.String()] = true
+		shown[p.service(caller.Name).String()] = true
 	}
 	if err != nil {
 		command.Fprintf(s.env.Err, "Warning: cannot tell which callers need listen: %v\n", err)
@@ -53,6 +61,10 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 		caller, called := arrival.CallerToDeploy(m.What)
 		return shown[caller] && !slices.ContainsFunc(called, func(name string) bool { return !p.hasCall(caller, name) })
 	})
+}
+
+func withoutPorts(ports, others []int) []int {
+	return slices.DeleteFunc(ports, func(port int) bool { return slices.Contains(others, port) })
 }
 
 // hasCall reports whether services.yaml has a call between two services, given as in messages.
@@ -78,9 +90,9 @@ func (p *plan) changedCallers() (callers []*servicesfile.Service) {
 			changedPorts[port.service] = true
 		}
 	}
-	hasOtherPorts := func(name string) bool { return changedPorts[configentry.Service{Name: name, Scope: p.scope}] }
+	hasOtherPorts := func(name string) bool { return changedPorts[p.service(name)] }
 	for _, s := range p.services.Services {
-		if changedCalls[configentry.Service{Name: s.Name, Scope: p.scope}] || slices.ContainsFunc(s.Calls, hasOtherPorts) {
+		if changedCalls[p.service(s.Name)] || slices.ContainsFunc(s.Calls, hasOtherPorts) {
 			callers = append(callers, s)
 		}
 	}
@@ -120,35 +132,52 @@ func portsIn(e *entry) map[calledPort]bool {
 	return ports
 }
 
-// ownPorts returns the ports that the running tasks of a service cannot use for names. Only a task with name_ports reports those. For
-// another, all ports of its application count.
-func (s *servers) ownPorts(ctx context.Context, p *plan, service string) (ports []int, _ error) {
-	sidecars, err := s.sidecars(ctx, p, service)
-	if err != nil {
-		return nil, err
-	}
-	for _, sidecar := range sidecars {
-		task := proxycfg.NewNameTask(p.scope, &sidecar.ServiceProxy)
-		if len(task.NamePorts) > 0 {
-			ports = append(ports, task.OwnPorts...)
+// portsOf returns the ports at which running tasks call names, and those that they cannot use for names. Only a task with name_ports
+// reports the latter. For another, all ports of its application count.
+func portsOf(tasks []*proxycfg.NameTask) (named, own []int) {
+	for _, task := range tasks {
+		if named = append(named, task.NamePorts...); len(task.NamePorts) > 0 {
+			own = append(own, task.OwnPorts...)
 		} else {
-			ports = slices.AppendSeq(ports, maps.Values(task.Ports))
+			own = slices.AppendSeq(own, maps.Values(task.Ports))
 		}
 	}
-	slices.Sort(ports)
-	return slices.Compact(ports), nil
+	slices.Sort(named)
+	slices.Sort(own)
+	return slices.Compact(named), slices.Compact(own)
 }
 
-type registeredSidecar struct{ ServiceProxy catalog.Proxy }
-
-// sidecars returns those of a service in services.yaml, whose name needs no escapes.
-func (s *servers) sidecars(ctx context.Context, p *plan, service string) (all []registeredSidecar, _ error) {
-	err := s.readCatalog(ctx, p, "connect/"+service, &all)
-	return all, err
+// removedPorts returns the ports of the services that a caller no longer calls after the plan, or no longer at these ports.
+func (p *plan) removedPorts(caller string) (numbers []int) {
+	lost := map[configentry.Service]bool{}
+	for _, s := range p.steps {
+		if s.verb != configentry.VerbCheck && callersIn(s.stored)[p.service(caller)] && !callersIn(s.wanted)[p.service(caller)] {
+			lost[s.stored.Destination()] = true
+		}
+	}
+	for _, s := range p.steps {
+		wanted := portsIn(s.wanted)
+		for port := range portsIn(s.stored) {
+			if lost[port.service] || !wanted[port] {
+				numbers = append(numbers, port.number)
+			}
+		}
+	}
+	return numbers
 }
 
-func (s *servers) readCatalog(ctx context.Context, p *plan, route string, out any) error {
-	query := url.Values{"partition": {p.scope.Partition}, "ns": {p.scope.Namespace}}
+// tasks returns the running tasks of a service, whose name needs no escapes.
+func (s *servers) tasks(ctx context.Context, service configentry.Service) (tasks []*proxycfg.NameTask, _ error) {
+	var sidecars []struct{ ServiceProxy catalog.Proxy }
+	err := s.readCatalog(ctx, service.Scope, "connect/"+service.Name, &sidecars)
+	for _, sidecar := range sidecars {
+		tasks = append(tasks, new(proxycfg.NewNameTask(service.Scope, &sidecar.ServiceProxy)))
+	}
+	return tasks, err
+}
+
+func (s *servers) readCatalog(ctx context.Context, scope tenancy.Scope, route string, out any) error {
+	query := url.Values{"partition": {scope.Partition}, "ns": {scope.Namespace}}
 	if _, err := s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/catalog/" + route, Query: query}, out); err != nil {
 		return fmt.Errorf("reading the catalog: %w", err)
 	}

@@ -107,8 +107,8 @@ func (s *servers) undeployed(ctx context.Context, p *plan, warnings []configentr
 	for _, change := range p.changes() {
 		for port := range differing(portsIn(change.stored), portsIn(change.wanted)) {
 			if port.service.Scope == p.scope && p.services.Service(port.service.Name) != nil {
-				sidecars, err := s.sidecars(ctx, p, port.service.Name)
-				found[port.service] = found[port.service] || err == nil && len(sidecars) == 0
+				tasks, err := s.tasks(ctx, port.service)
+				found[port.service] = found[port.service] || err == nil && len(tasks) == 0
 			}
 		}
 	}

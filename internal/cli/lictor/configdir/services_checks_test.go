@@ -126,7 +126,7 @@ func TestApply_ShowsNamePorts(t *testing.T) {
 	c.system(database, admin, readerAll, "feeds: { protocol: http, calls: [admin] }", "moved: { calls: [admin] }", "job: { calls: [db] }")
 	got := c.run("apply -yes -wait 0", 0,
 		"  feeds: name_ports = [80, 9090]\n    feeds needs listen, since its application has port 9090 itself",
-		"  moved: name_ports = [80, 9090]\n  job: name_ports = [5432]\n")
+		"  moved: name_ports = [80, 9090]\n    its running tasks also have 5432", "too\n  job: name_ports = [5432]\n")
 	if strings.Contains(got, "reader: name_ports") || strings.Contains(got, "need a deployment") {
 		t.Errorf("the plan has an unchanged caller or advises a name_ports by hand:\n%s", got)
 	}
@@ -173,5 +173,53 @@ func TestApply_AdviceDoesNotContradictServicesFile(t *testing.T) {
 	c.names("db:5432")
 	if got := c.run("apply -plan", 1, `comes from the services.yaml of the owner "shop"`); strings.Contains(got, "-adopt") {
 		t.Errorf("the error advises -adopt, which would remove the file's names:\n%s", got)
+	}
+}
+
+// Every task with port 80 has every name at that port, so a second port takes the name from tasks that never call it.
+func TestApply_NewPortStopsOnlyForCallers(t *testing.T) {
+	const twoPorts = "feeds: { protocol: http, ports: { admin: { protocol: http, port: 81 } } }"
+	deployed := func() *cluster {
+		c := newRunningSystem(t)
+		c.task("other", `"name_ports":[80]`)
+		c.system(database, twoPorts, readerAll)
+		c.run("apply -yes -wait 0", 1, "! services.yaml:4: feeds gets the port 81, which the running tasks of reader lack", "deploy first")
+		c.task("reader", `"name_ports":[80,81,5432]`)
+		c.Must("PUT", "/v1/catalog/register", `{"Node":"tasks","Address":"127.0.0.1","Service":{"Kind":"connect-proxy","Service":"feeds-proxy",
+			"Port":20000,"Proxy":{"DestinationServiceName":"feeds","LocalServicePort":9090,
+			"LocalServicePorts":[{"Name":"http","Port":9090,"Default":true},{"Name":"admin","Port":9091}]}}}`, nil)
+		return c
+	}
+	deployed().run("apply -yes -wait 0", 0)
+
+	c := deployed()
+	c.Must("PUT", "/v1/config", `{"Kind":"service-intentions","Name":"*","Sources":[{"Name":"*","Action":"allow"}]}`, nil)
+	c.called("other", "feeds", time.Hour)
+	c.run("apply -yes -wait 0", 1, "the running tasks of other lack")
+
+	c = deployed()
+	c.write("feeds.hcl", allow("feeds", "other"))
+	c.run("apply -yes -wait 0", 1, "the running tasks of other lack")
+
+	// Deploying first would take the old port from the callers.
+	c = newRunningSystem(t)
+	c.system(database, "feeds: { protocol: http, port: 81 }", readerAll)
+	if got := c.run("apply -yes -wait 0", 1, "feeds would be withdrawn at all its ports"); strings.Contains(got, "deploy first") {
+		t.Errorf("the plan advises a deployment that fails calls:\n%s", got)
+	}
+}
+
+// A moved caller has its own name_ports, which the printed value would replace.
+func TestApply_ShowsPortsThatTheFileLacks(t *testing.T) {
+	c := newRunningSystem(t)
+	c.Must("PUT", "/v1/catalog/register", `{"Node":"tasks","Address":"127.0.0.1","Service":{"Service":"moved"}}`, nil)
+	c.task("moved", `"name_ports":[5432,6379]`)
+	c.system(database, feeds, readerAll, "moved: { calls: [feeds] }")
+	c.run("apply -yes -wait 0", 0, "moved: name_ports = [80]\n    its running tasks also have 5432, 6379: ")
+
+	c.Must("PUT", "/v1/catalog/register", `{"Node":"tasks","Address":"127.0.0.1","Service":{"Service":"reader"}}`, nil)
+	c.system(database, feeds, readerDB, "moved: { calls: [feeds] }")
+	if got := c.run("apply -plan", 2, "reader: name_ports = [5432]"); strings.Contains(got, "also have") {
+		t.Errorf("the plan asks for the port of a call that it removes:\n%s", got)
 	}
 }
