@@ -60,7 +60,6 @@ type gateway struct {
 	rules       map[string]url.Values     // the requests that created inbound rules, by the rule's ID
 	policies    map[string]*managedPolicy // by ARN
 	balancers   map[string]string         // the local hosts of load balancers, by name
-	openSecrets []string                  // the ARNs of those whose policy admits the whole account
 }
 
 // call is a request that moto has executed.

@@ -4,10 +4,8 @@ package firstday
 
 import (
 	"context"
-	"fmt"
 	"net/url"
 	"path"
-	"strings"
 )
 
 // emptyPolicy replaces a deleted one, since the local AWS deletes nothing.
@@ -41,30 +39,6 @@ func (g *gateway) mirrorManagedPolicy(ctx context.Context, c *call) error {
 			if err := g.putPolicy(ctx, role, path.Base(arn), policy.document); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-// mirrorSecretPolicy repeats a policy that admits the whole account. The secrets of the local AWS have none, so each role gets one.
-func (g *gateway) mirrorSecretPolicy(ctx context.Context, c *call) error {
-	if !strings.Contains(string(c.body), "aws:PrincipalAccount") {
-		return fmt.Errorf("the stand-in has no such policy for a secret: %s", c.body)
-	}
-	g.openSecrets = append(g.openSecrets, field(c.response, "ARN"))
-	for role := range g.roleTags {
-		if err := g.admitToSecrets(ctx, role); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (g *gateway) admitToSecrets(ctx context.Context, role string) error {
-	const policy = `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": %q}}`
-	for i, arn := range g.openSecrets {
-		if err := g.putPolicy(ctx, role, fmt.Sprint("secret-", i), fmt.Sprintf(policy, arn)); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -69,7 +69,7 @@ func (g *gateway) createRole(ctx context.Context, c *call) error {
 	}
 	g.roleTags[name] = map[string]string{}
 	g.tagRole(c)
-	return g.admitToSecrets(ctx, name)
+	return nil
 }
 
 func (g *gateway) tagRole(c *call) {
@@ -100,7 +100,8 @@ func (g *gateway) mirrorJSON(ctx context.Context, c *call) error {
 		g.localIDs[field(c.response, "ARN")] = field(response, "ARN")
 		return err
 	case secretsAPI + "PutResourcePolicy":
-		return g.mirrorSecretPolicy(ctx, c)
+		_, err := g.localJSON(ctx, c.service, c.target, json.RawMessage(c.body))
+		return err
 	case "TrentService.CreateKey":
 		if field(c.body, "KeyUsage") == "SIGN_VERIFY" {
 			g.localIDs[field(c.response, "Arn")] = g.system.AWS.CreateSigningKey(awslocal.DemoAccount, controlplane.Region)
