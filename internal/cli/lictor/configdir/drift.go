@@ -81,7 +81,9 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 			s.modeSwitch = describeDestination(d) + " switches from audit to enforce mode: its intentions will apply to mesh calls"
 		}
 		if by := after.auditedBy(d); s.wanted != nil {
-			filed[d], affects[by] = true, append(affects[by], s.wanted.file.Path)
+			if filed[d] = true; !s.wanted.marked || !slices.Contains(affects[by], s.wanted.file.Path) { // services.yaml stands for many entries
+				affects[by] = append(affects[by], s.wanted.file.Path)
+			}
 		}
 	}
 	fileModes := modesOf(files)

@@ -59,5 +59,5 @@ func filesAbout(files []*entry, d configentry.Service) (paths []string) {
 			paths = append(paths, f.file.Path)
 		}
 	}
-	return paths
+	return slices.Compact(paths) // services.yaml stands for many entries
 }

@@ -76,7 +76,7 @@ func (p *plan) service(name string) configentry.Service {
 	return configentry.Service{Name: name, Scope: p.scope}
 }
 
-// callersOf returns the services that an intention names as callers of a service, and those whose calls to it have passed.
+// callersOf returns the services that an intention names as callers of a service, and the observed ones whose calls still pass.
 func (p *plan) callersOf(service *servicesfile.Service, calls []observed.Call) []configentry.Service {
 	to, callers := p.service(service.Name), map[configentry.Service]bool{}
 	for _, s := range p.steps {
@@ -89,7 +89,7 @@ func (p *plan) callersOf(service *servicesfile.Service, calls []observed.Call) [
 		}
 	}
 	for _, c := range calls {
-		if c.Destination == to && c.Decision != observed.Denied {
+		if c.Destination == to && (c.Forecast.Denies != observed.All || c.Forecast.Lifted()) {
 			callers[c.Source] = true
 		}
 	}

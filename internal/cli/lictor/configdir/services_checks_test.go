@@ -190,11 +190,13 @@ func TestApply_NewPortStopsOnlyForCallers(t *testing.T) {
 			"LocalServicePorts":[{"Name":"http","Port":9090,"Default":true},{"Name":"admin","Port":9091}]}}}`, nil)
 		return c
 	}
-	deployed().run("apply -yes -wait 0", 0)
-
 	c := deployed()
+	c.called("other", "feeds", 20*time.Minute) // before its call was removed
+	c.run("apply -yes -wait 0", 0)
+
+	c = deployed()
 	c.Must("PUT", "/v1/config", `{"Kind":"service-intentions","Name":"*","Sources":[{"Name":"*","Action":"allow"}]}`, nil)
-	c.called("other", "feeds", time.Hour)
+	c.called("other", "feeds", 20*time.Minute)
 	c.run("apply -yes -wait 0", 1, "the running tasks of other lack")
 
 	c = deployed()
