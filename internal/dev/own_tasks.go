@@ -229,8 +229,11 @@ func (w *world) generateOwnTask(ctx context.Context, t *ownTask) error {
 	if proxy := t.setting("proxy"); proxy != "" {
 		args = append(args, "-proxy", proxy) // -envoy sets only the default
 	}
-	if w.servicesFile != nil && t.value("name_ports") == nil { // these are the task's own, and the file would override them
+	if w.servicesFile != nil {
 		args = append(args, "-services-file", w.servicesFile.Path)
+	}
+	if ports, isList := t.value("name_ports").([]any); isList && len(ports) == 0 { // in -config, that would override nothing
+		args = append(args, "-name-port", "none")
 	}
 	if t.generated, err = w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...); err != nil {
 		return err

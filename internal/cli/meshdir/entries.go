@@ -45,10 +45,10 @@ type Contents struct {
 	Written []*Entry // as their files have them
 
 	// The rest is set only with a services.yaml.
-	Services *servicesfile.File
-	Scope    tenancy.Scope           // of its services
-	Uncalled []*servicesfile.Service // see servicesfile.Expansion
-	Denied   []string                // see servicesfile.Expansion
+	Services   *servicesfile.File
+	Scope      tenancy.Scope           // of its services
+	Uncalled   []*servicesfile.Service // see servicesfile.Expansion
+	Overridden []string                // see servicesfile.Expansion
 }
 
 // Read returns the entries of d, or the errors of all invalid files. An entry without a scope gets that of the flags, or else the token's.
@@ -73,6 +73,16 @@ func (d *Dir) Read(flags, token tenancy.Scope) (*Contents, error) {
 	return c, c.expand(seen, flags, token)
 }
 
+// Wildcards returns the written intentions for all services of a namespace or a partition. They can override a call.
+func (c *Contents) Wildcards() (all []servicesfile.Written) {
+	for _, e := range c.Written {
+		if e.ServiceIntentions != nil && e.Name == tenancy.Wildcard {
+			all = append(all, servicesfile.Written{Entry: e.Entry, Path: e.File.Path})
+		}
+	}
+	return all
+}
+
 // expand sets the entries from services.yaml and the written ones, which it takes out of unmerged.
 func (c *Contents) expand(unmerged map[ID]*Entry, flags, token tenancy.Scope) error {
 	sample := &configentry.Entry{Kind: configentry.KindServiceDefaults}
@@ -88,7 +98,7 @@ func (c *Contents) expand(unmerged map[ID]*Entry, flags, token tenancy.Scope) er
 		return err
 	}
 
-	c.Scope, c.Uncalled, c.Denied, c.Entries = sample.Scope, x.Uncalled, x.Denied, nil
+	c.Scope, c.Uncalled, c.Overridden, c.Entries = sample.Scope, x.Uncalled, x.Overridden, nil
 	for _, described := range x.Entries {
 		e := &Entry{Entry: described.Entry, File: &File{Path: c.Services.Path}}
 		if w := unmerged[IDOf(e.Entry)]; w != nil {

@@ -29,8 +29,8 @@ type Expansion struct {
 	Entries []*Described
 	// Uncalled has the services that have neither callers nor written intentions. An entry cannot be empty, so they have none.
 	Uncalled []*Service
-	// Denied has a sentence for each call that a written denial overrides.
-	Denied []string
+	// Overridden has a sentence for each call that a written denial overrides, or Permissions for more callers than this one.
+	Overridden []string
 }
 
 type expander struct {
@@ -145,9 +145,13 @@ func (x *expander) compareNames(s *Service, written []configentry.Name, path str
 			}
 		}
 	}
+	remedy := "state exactly those ports"
+	if written[0].Name != s.Name {
+		remedy = "leave it out of hosts"
+	}
 	if slices.Sort(numbers); !slices.Equal(numbers, s.numbers()) {
-		x.fail(s.Line, "%s is called at %s here, but at %s in %s: state exactly those ports, or delete its Names there",
-			written[0].Name, describePorts(s.numbers()), describePorts(numbers), path)
+		x.fail(s.Line, "%s is called at %s here, but at %s in %s: %s, or delete its Names there",
+			written[0].Name, describePorts(s.numbers()), describePorts(numbers), path, remedy)
 	}
 }
 
@@ -190,10 +194,14 @@ func (x *expander) intentions(s *Service) {
 	for _, caller := range x.file.callers[s.Name] {
 		from := configentry.Service{Name: caller.Name, Scope: x.scope}
 		source, in := overriding(deciding, from)
-		if source == nil {
+		switch call := caller.Name + " => " + s.Name; {
+		case source == nil:
 			sources, lines[from] = append(sources, allow(from)), caller.Line
-		} else if source.Action == configentry.Deny {
-			x.Denied = append(x.Denied, fmt.Sprintf("%s:%d: %s denies the call %s => %s", x.path, caller.Line, in, caller.Name, s.Name))
+		case source.Action == configentry.Deny:
+			x.Overridden = append(x.Overridden, fmt.Sprintf("%s:%d: %s denies the call %s", x.path, caller.Line, in, call))
+		case source.Name == tenancy.Wildcard:
+			x.Overridden = append(x.Overridden, fmt.Sprintf("%s:%d: the Permissions for * in %s decide about the call %s, "+
+				"so it has only the requests that they allow", x.path, caller.Line, in, call))
 		}
 	}
 	if len(lines) == 0 {

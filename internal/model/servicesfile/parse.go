@@ -164,17 +164,27 @@ func (r *reader) calls(f *File, s *Service, calls []item) {
 	for _, call := range calls {
 		switch called := f.byName[call.name]; {
 		case called == nil:
-			hint := "list it with its protocol"
-			if len(r.problems) < maxProblems { // the search reads all names
-				if near := strict.Nearest(call.name, slices.Sorted(maps.Keys(f.byName))...); near != "" {
-					hint = fmt.Sprintf("did you mean %q?", near)
-				}
-			}
-			r.fail(call.line, "%s calls %.80q, which is not in services: %s", s.Name, call.name, hint)
+			r.fail(call.line, "%s calls %.80q, which is not in services: %s", s.Name, call.name, r.callHint(f, call.name))
 		case len(called.Ports) == 0:
 			r.fail(call.line, "%s calls %s, which has no protocol: add it in line %d", s.Name, call.name, called.Line)
 		default:
 			s.Calls, f.callers[call.name] = append(s.Calls, call.name), append(f.callers[call.name], s)
 		}
 	}
+}
+
+// callHint returns what to write in place of an unknown service.
+func (r *reader) callHint(f *File, name string) string {
+	host, _, hasPort := strings.Cut(name, ":")
+	switch s := f.byHost[host]; {
+	case s != nil && hasPort:
+		return "write " + s.Name + ", without a port"
+	case s != nil:
+		return "that is a host name: write " + s.Name
+	case len(r.problems) < maxProblems: // the search reads all names
+		if near := strict.Nearest(name, slices.Sorted(maps.Keys(f.byName))...); near != "" {
+			return fmt.Sprintf("did you mean %q?", near)
+		}
+	}
+	return "list it with its protocol"
 }

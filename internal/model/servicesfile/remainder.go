@@ -9,8 +9,8 @@ import (
 )
 
 // Remainder returns what a directory has to add to the file, whose services are in scope, in order to describe the normalized entry e. That
-// is e itself if the file yields none of it, and nil if it yields all. f can be nil.
-func (f *File) Remainder(e *configentry.Entry, scope tenancy.Scope) *configentry.Entry {
+// is e itself if the file yields none of it, and nil if it yields all. f can be nil. wildcards are the directory's intentions for *.
+func (f *File) Remainder(e *configentry.Entry, scope tenancy.Scope, wildcards []Written) *configentry.Entry {
 	if f == nil || e.Scope != e.Kind.ScopeFor(scope) {
 		return e
 	}
@@ -25,7 +25,7 @@ func (f *File) Remainder(e *configentry.Entry, scope tenancy.Scope) *configentry
 		changed = rest.ServiceDefaults.Protocol != e.ServiceDefaults.Protocol || len(rest.ServiceDefaults.Ports) < len(e.ServiceDefaults.Ports)
 		empty = isEmpty(rest.ServiceDefaults)
 	case e.Kind == configentry.KindServiceIntentions && s != nil:
-		rest.ServiceIntentions = f.restOfIntentions(s, e)
+		rest.ServiceIntentions = f.restOfIntentions(s, e, wildcards)
 		changed, empty = len(rest.ServiceIntentions.Sources) < len(e.ServiceIntentions.Sources), isEmpty(rest.ServiceIntentions)
 	}
 
@@ -75,7 +75,7 @@ func (s *Service) restOfDefaults(defaults *configentry.ServiceDefaults) *confige
 }
 
 // restOfIntentions keeps a caller's source if another one would override the call without it.
-func (f *File) restOfIntentions(s *Service, e *configentry.Entry) *configentry.ServiceIntentions {
+func (f *File) restOfIntentions(s *Service, e *configentry.Entry, wildcards []Written) *configentry.ServiceIntentions {
 	isCall := func(source configentry.Source) bool {
 		caller := f.byName[source.Name]
 		return caller != nil && slices.Contains(caller.Calls, s.Name) && source.Service().Scope == e.Scope &&
@@ -83,13 +83,19 @@ func (f *File) restOfIntentions(s *Service, e *configentry.Entry) *configentry.S
 	}
 	others := cloned(e.ServiceIntentions)
 	others.Sources = slices.DeleteFunc(slices.Clone(others.Sources), isCall)
+	deciding := []Written{{Entry: &configentry.Entry{ServiceIntentions: others}}}
+	for _, w := range wildcards {
+		if w.Destination().Covers(e.Destination()) {
+			deciding = append(deciding, w)
+		}
+	}
 
 	rest := cloned(e.ServiceIntentions)
 	rest.Sources = slices.DeleteFunc(slices.Clone(rest.Sources), func(source configentry.Source) bool {
 		if !isCall(source) {
 			return false
 		}
-		other, _ := overriding([]Written{{Entry: &configentry.Entry{ServiceIntentions: others}}}, source.Service())
+		other, _ := overriding(deciding, source.Service())
 		return other == nil
 	})
 	return rest

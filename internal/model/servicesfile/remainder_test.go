@@ -56,7 +56,7 @@ func TestRemainder_UndoesExpand(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, d := range x.Entries {
-				if got, want := view(f.Remainder(d.Entry, scope)), view(d.Written); got != want {
+				if got, want := view(f.Remainder(d.Entry, scope, nil)), view(d.Written); got != want {
 					t.Errorf("%s in %v:\n got %s\nwant %s", view(d.Entry), scope, got, want)
 				}
 			}

@@ -94,6 +94,8 @@ func (r *reader) document(raw []byte) *yaml.Node {
 	return nil
 }
 
+var keyWithoutSpace = regexp.MustCompile(`^ *[\w-]+:[^\s:]`)
+
 func (r *reader) syntaxError(err *yaml.LoadError, text []byte) {
 	line, message := max(1, err.Mark.Line), err.Message
 	lines := strings.Split(string(text), "\n")
@@ -102,6 +104,10 @@ func (r *reader) syntaxError(err *yaml.LoadError, text []byte) {
 		message = "the line is indented with a tab: use spaces"
 	case strings.HasPrefix(start, "```"):
 		message = "remove the lines with ```, which are Markdown"
+	case line > 1 && line <= len(lines) && keyWithoutSpace.MatchString(lines[line-2]): // YAML takes it for the start of a long key
+		line, message = line-1, "put a space after the colon"
+	case keyWithoutSpace.MatchString(start):
+		message = "put a space after the colon"
 	case err.ContextMsg != "" && err.ContextMark.Line > 0:
 		message += fmt.Sprintf(", %s that begins in line %d", err.ContextMsg, err.ContextMark.Line)
 	}

@@ -17,7 +17,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	meshintention "github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/servicesfile"
 )
 
 // explanation is the response of /v1/connect/explain: the path of a request through the mesh.
@@ -178,7 +180,11 @@ matches, which tasks can get the request, and which intention (access rule) allo
 			if err != nil {
 				return checkFailed(env, command.Errorf("Error explaining the request: %w", err))
 			}
-			if err := b.Print(env.Out, answer, command.JSONIndent, func(w io.Writer) { x.write(w) }); err != nil {
+			if err := b.Print(env.Out, answer, command.JSONIndent, func(w io.Writer) {
+				if x.write(w); !x.Arrives && hasServicesFile(ctx, env, &b) {
+					fmt.Fprintln(w, servicesFileHint)
+				}
+			}); err != nil {
 				return err
 			}
 			switch {
@@ -190,6 +196,19 @@ matches, which tasks can get the request, and which intention (access rule) allo
 			return nil
 		},
 	}
+}
+
+// servicesFileHint completes the advice of the servers, which do not know the file.
+const servicesFileHint = "This mesh has a " + servicesfile.Name + `. Add a call or change a protocol there, in place of an intention, ` +
+	`a name or name_ports:
+the next lictor apply undoes such a change by hand.`
+
+// hasServicesFile reports whether a services.yaml has written the name table. An error only costs the hint.
+func hasServicesFile(ctx context.Context, env *command.Env, b *apiconn.Base) bool {
+	var table struct{ Meta map[string]string }
+	_, err := b.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: "/v1/config/proxy-defaults/global"}, &table)
+	_, marked := servicesfile.Owner(table.Meta[configentry.OwnerKey])
+	return err == nil && marked
 }
 
 // checkFailed prints err and returns exit code 2, since exit code 1 means that the request is denied.

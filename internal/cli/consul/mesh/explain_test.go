@@ -48,6 +48,16 @@ func TestConnectExplain(t *testing.T) {
 	}
 }
 
+func TestConnectExplain_ServicesFile(t *testing.T) {
+	for owner, want := range map[string]bool{"shop": false, "shop+services.yaml": true} {
+		answers := clitest.Answers{explainWebAPI: explainedRequest, "GET /v1/config/proxy-defaults/global": `{"Meta":{"lictor-owner":"` + owner + `"}}`}
+		got := clitest.NewAPI(t, answers).Run(t, "connect", "explain", "web", "api")
+		if strings.Contains(got.Out, servicesFileHint) != want {
+			t.Errorf("with the owner %s, explain prints\n%s\nwant the hint: %t", owner, got.Out, want)
+		}
+	}
+}
+
 func TestConnectExplain_Stages(t *testing.T) {
 	const unconfirmed = `{"Source":"web","Destination":"api","Protocol":"http","Result":"unknown","Code":"proxies-not-started",` +
 		`"Arrives":true,"Reason":"an intention allows it","Stages":[{"Name":"caller","Result":"good"},` +

@@ -205,7 +205,7 @@ func omitCalls(c *meshdir.Contents, suggested map[string]any, own *configentry.E
 	if err != nil || c.Services == nil || complete == nil {
 		return text, err
 	}
-	rest := c.Services.Remainder(complete, c.Scope)
+	rest := c.Services.Remainder(complete, c.Scope, c.Wildcards())
 	if rest == nil {
 		return nil, nil
 	}

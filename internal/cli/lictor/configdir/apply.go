@@ -176,6 +176,9 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		command.Fprintf(env.Err, "Warning: all changes are written in one transaction, and calls may fail while the proxies get it: %s\n",
 			result.Unordered)
 	}
+	for _, text := range p.overridden {
+		out.line("", '!', text)
+	}
 	if p.missingFiles != "" {
 		out.line("", '!', p.missingFiles)
 	}

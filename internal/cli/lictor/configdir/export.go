@@ -94,35 +94,58 @@ func export(ctx context.Context, env *command.Env, dir string, opts exportOption
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	files, ownFiles := byID(contents.Entries), byID(contents.Written)
-	written, kept := 0, 0
+
+	// Intentions for * decide what services.yaml yields, so the rest has to be compared with their new files.
+	isWildcard := func(e *entry) bool { return e.Name == tenancy.Wildcard }
+	var count exportCount
+	if err := s.exportAll(contents, dir, stored, isWildcard, opts, &count); err != nil {
+		return err
+	}
+	if count.written > 0 && contents.Services != nil {
+		if contents, err = s.existingFiles(dir); err != nil {
+			return err
+		}
+	}
+	if err := s.exportAll(contents, dir, stored, func(e *entry) bool { return !isWildcard(e) }, opts, &count); err != nil {
+		return err
+	}
+	command.Fprintf(env.Out, "Files in %s: %d written, %d unchanged.\n", dir, count.written, count.kept)
+	return nil
+}
+
+type exportCount struct{ written, kept int }
+
+// exportAll exports the stored entries of one part, and notes the files of that part that the servers lack.
+func (s *servers) exportAll(c *meshdir.Contents, dir string, stored []*entry, inPart func(*entry) bool, opts exportOptions,
+	count *exportCount,
+) error {
+	files, ownFiles := byID(c.Entries), byID(c.Written)
 	for _, e := range stored {
 		described, old := files[e.id()], ownFiles[e.id()]
 		delete(files, e.id())
 		switch {
-		case !s.selected(e):
+		case !s.selected(e) || !inPart(e):
 		case described != nil && new(plan).equal(e, described) && (old == nil || !e.lostOwner(old)):
 			if old != nil {
-				kept++
+				count.kept++
 			}
 		case e.lacksSecret() || e.hasSecret() && !opts.secrets:
-			command.Fprintf(env.Err, "Note: skipped %s: it contains a private key, which needs -secrets and a token with mesh:write\n", e)
+			command.Fprintf(s.env.Err, "Note: skipped %s: it contains a private key, which needs -secrets and a token with mesh:write\n", e)
 		default:
-			changed, err := s.exportEntry(contents, dir, e, old, opts.format)
+			changed, err := s.exportEntry(c, dir, e, old, opts.format)
 			if err != nil {
 				return err
 			}
 			if changed {
-				written++
+				count.written++
 			}
 		}
 	}
 	for _, e := range files {
-		if s.selected(e) {
-			command.Fprintf(env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file)
+		if s.selected(e) && inPart(e) {
+			command.Fprintf(s.env.Err, "Note: %s, defined in %s, does not exist on the servers\n", e, e.file)
 		}
 	}
-	command.Fprintf(env.Out, "Files in %s: %d written, %d unchanged.\n", dir, written, kept)
 	return nil
 }
 
@@ -178,13 +201,8 @@ func remainder(c *meshdir.Contents, stored *entry) (rest *entry, differs bool, _
 	if c.Services == nil {
 		return stored, false, nil
 	}
-	var written []servicesfile.Written
-	for _, w := range c.Written {
-		if w.Name == tenancy.Wildcard && meshdir.IDOf(w.Entry) != stored.id() { // it can override a call
-			written = append(written, servicesfile.Written{Entry: w.Entry, Path: w.File.Path})
-		}
-	}
-	if e := c.Services.Remainder(stored.Entry, c.Scope); e != nil {
+	written := slices.DeleteFunc(c.Wildcards(), func(w servicesfile.Written) bool { return meshdir.IDOf(w.Entry) == stored.id() })
+	if e := c.Services.Remainder(stored.Entry, c.Scope, written); e != nil {
 		rest = &entry{Entry: e, disowned: stored.disowned}
 		written = append(written, servicesfile.Written{Entry: e, Path: "the servers' entry"})
 	}

@@ -30,7 +30,7 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 	var registered map[string][]string // to spare a request for each caller of a new system
 	err := s.readCatalog(ctx, p.scope, "services", &registered)
 
-	shown := map[string]bool{}
+	shown, names := map[string]bool{}, p.namesByService()
 	command.Fprintf(s.env.Out, "\nWith their next deployment, these callers get their ports from %s:\n", servicesfile.Name)
 	for _, caller := range callers {
 		var tasks []*proxycfg.NameTask
@@ -40,6 +40,13 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 		}
 		ports := p.services.NamePorts(caller)
 		command.Fprintf(s.env.Out, "  %s: name_ports = [%s]\n", caller.Name, tasknames.JoinPorts(ports))
+		for _, called := range caller.Calls {
+			for _, n := range names[p.service(called)] {
+				if !slices.Contains(ports, n.Port) {
+					command.Fprintf(s.env.Out, "    it cannot call %s:%d: for that, state the port in the line of %s\n", n.Name, n.Port, called)
+				}
+			}
+		}
 		named, own := portsOf(tasks)
 		if named = withoutPorts(named, ports); len(named) > 0 {
 			if named = withoutPorts(named, p.removedPorts(caller.Name)); len(named) > 0 {
@@ -61,6 +68,20 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 		caller, called := arrival.CallerToDeploy(m.What)
 		return shown[caller] && !slices.ContainsFunc(called, func(name string) bool { return !p.hasCall(caller, name) })
 	})
+}
+
+// namesByService returns the names that the callers of services.yaml have after the plan, also the written ones.
+func (p *plan) namesByService() map[configentry.Service][]configentry.Name {
+	names := map[configentry.Service][]configentry.Name{}
+	for _, s := range p.steps {
+		if s.wanted != nil && s.wanted.marked && s.wanted.ProxyDefaults != nil {
+			for _, n := range s.wanted.ProxyDefaults.NamesFor(p.scope.Namespace) {
+				to := n.Destination(p.scope.Partition)
+				names[to] = append(names[to], n)
+			}
+		}
+	}
+	return names
 }
 
 func withoutPorts(ports, others []int) []int {

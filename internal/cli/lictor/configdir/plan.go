@@ -50,6 +50,8 @@ type plan struct {
 	services *servicesfile.File // nil without one
 	scope    tenancy.Scope      // of its services
 
+	// overridden has a line for each new call of services.yaml that overrides a stored denial.
+	overridden []string
 	// opening has the files that open an explicitly enforced service only because they lack a Mode.
 	opening []string
 	// unenforced has the entries whose deletion opens an explicitly enforced service.
@@ -67,7 +69,7 @@ type planOptions struct {
 // newPlan compares files with stored entries. files are those of contents, and prunable selects the stored entries that the
 // directory is responsible for.
 func newPlan(contents *meshdir.Contents, files, stored []*entry, opts planOptions, prunable func(*entry) bool) (*plan, error) {
-	p := &plan{owner: opts.owner, services: contents.Services, scope: contents.Scope, notes: contents.Denied}
+	p := &plan{owner: opts.owner, services: contents.Services, scope: contents.Scope, notes: contents.Overridden}
 	left := make(map[entryID]*entry, len(stored))
 	for _, e := range stored {
 		left[e.id()] = e
@@ -128,6 +130,7 @@ func newPlan(contents *meshdir.Contents, files, stored []*entry, opts planOption
 	unfiled := slices.Collect(maps.Values(left))
 	p.compareModes(stored, files, unfiled, prunable)
 	p.noteGrants(files, unfiled, prunable)
+	p.noteOverridden(unfiled)
 	return p, errors.Join(problems...)
 }
 

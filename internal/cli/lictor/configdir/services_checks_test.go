@@ -225,3 +225,11 @@ func TestApply_ShowsPortsThatTheFileLacks(t *testing.T) {
 		t.Errorf("the plan asks for the port of a call that it removes:\n%s", got)
 	}
 }
+
+// A moved service often has only names with dots, at another port than 80.
+func TestApply_ShowsNamesThatCallersLack(t *testing.T) {
+	c := newRunningSystem(t)
+	c.write("names.hcl", `Kind = "proxy-defaults", Name = "global", Names = [{ Name = "feeds.shop", Port = 8080, Service = "feeds" }]`)
+	c.system(database, feeds, readerAll, "job: { calls: [feeds] }")
+	c.run("apply -plan", 2, "job: name_ports = [80]\n    it cannot call feeds.shop:8080: for that, state the port in the line of feeds")
+}

@@ -90,6 +90,9 @@ func TestServicesFile_WrittenSourcesWin(t *testing.T) {
 			if noted := strings.Contains(out, "services.yaml:5: i.hcl denies the call reader => feeds"); noted != strings.HasPrefix(tc.name, "denial") {
 				t.Errorf("the plan notes a denial: %v\n%s", noted, out)
 			}
+			if noted := strings.Contains(out, "Permissions for * in i.hcl decide"); noted != (tc.name == "permissions for all") {
+				t.Errorf("the plan notes Permissions for all: %v\n%s", noted, out)
+			}
 			c.run("apply -plan -prune", 0, "Nothing to change.")
 		})
 	}
@@ -251,4 +254,27 @@ func BenchmarkApply_BySize(b *testing.B) {
 			})
 		}
 	}
+}
+
+// The file describes who may call a service. It does not say that a restriction by hand, or in another file, has to go.
+func TestServicesFile_KeepsRestrictionsOfUncalledServices(t *testing.T) {
+	const denial = `{"Kind":"service-intentions","Name":"reader","Sources":[{"Name":"scanner","Action":"deny"}]}`
+	c := newCluster(t)
+	c.write("services.yaml", readerSystem, "reader.json", denial)
+	c.run("apply -yes", 0)
+	c.write("reader.json", "")
+	c.run("apply -plan", 0, "-prune deletes them: service-intentions reader")
+	c.run("apply -yes -prune", 0, "- service-intentions reader")
+
+	c.Must("PUT", "/v1/config", denial, nil)
+	c.run("apply -plan -prune", 0, "service-intentions reader stays in effect")
+}
+
+func TestServicesFile_StoredWildcardDenial(t *testing.T) {
+	c := newCluster(t)
+	c.Must("PUT", "/v1/config", `{"Kind":"service-intentions","Name":"*","Sources":[{"Name":"refresh","Action":"deny"}]}`, nil)
+	c.write("services.yaml", readerSystem)
+	c.run("apply -yes", 0, "! this change opens refresh => db: it overrides the denial in service-intentions *")
+	c.run("export", 0, "2 written")
+	c.run("apply -plan", 2, "owner changes", "0 to create, 1 to change, 0 to delete") // only the exported wildcard
 }

@@ -191,7 +191,7 @@ func (c caller) checkName(n configentry.Name) {
 			c.note("not checked: names from Cloud Map, which need servicediscovery:GetService and servicediscovery:GetNamespace")
 		}
 	case len(remaining) == 0 && usesOtherName:
-		c.note("its file has another name for %s than %s, which %s", d, name, failure)
+		c.note("its settings call %s by another name, so it should not need %s, which %s", d, name, failure)
 	case len(remaining) == 0 && c.isReplaced(d, isOld):
 	case len(remaining) == 0 && c.plan.files.implied[n.Name] && c.plan.files.hasStatedName(n): // that name has its own check
 		c.note("not checked: whether it calls %s, a name that only services.yaml adds, and which %s", name, failure)

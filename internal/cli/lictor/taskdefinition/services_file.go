@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/model/servicesfile"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 // fileState is what a run with -services-file keeps between its steps.
@@ -53,6 +54,11 @@ func (d *decorator) applyServicesFile() error {
 		ports = file.NamePorts(service)
 	}
 	d.setNamePorts(ports)
+	for _, p := range service.Ports {
+		if p.Name != "" && !slices.ContainsFunc(d.ports, func(own ecsconfig.Port) bool { return own.Name == p.Name }) {
+			d.note("in %s the service has the port %s, and calls to it fail in this task: add -named-port %[2]s:PORT", d.ServicesFile, p.Name)
+		}
+	}
 	if d.file.setsRollback {
 		d.setRollback(service.Rollback())
 	}

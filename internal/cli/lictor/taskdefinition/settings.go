@@ -147,7 +147,7 @@ var taskSettingFlags = []setting{
 	{"service", "service", textSetting, "The `name` of the service in the mesh (default: the task family in lower case)"},
 	{"services-file", "services_file", textSetting,
 		"Read the service's calls and protocol from this `file`. It gets all ports of the services that it calls as -name-port, and " +
-			"-rollback for HTTP and gRPC. Those two flags override the file. Example: -services-file mesh/services.yaml"},
+			"-rollback for HTTP and gRPC. Those two settings override the file. Example: -services-file mesh/services.yaml"},
 	{"port", "port", numberSetting, "The `port` on which the application listens (default: its only TCP port mapping)"},
 	{"named-port", "ports", listSetting,
 		"Name one of the service's several ports, as `name:port`. The first is the default port, unless you set -port. " +
@@ -303,7 +303,6 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 	}
-	_, portsInFlags := g["name_ports"]
 	if ports, _ := g["name_ports"].([]any); slices.Equal(ports, []any{none}) {
 		g = maps.Clone(g)
 		delete(g, "name_ports")
@@ -311,9 +310,6 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 	}
 	if wrong, _ := fields.Fill(g, maxTaskSettingsFile, &s); len(wrong) > 0 {
 		return nil, errors.New(wrong[0])
-	}
-	if s.ServicesFile != "" && !portsInFlags {
-		s.NamePorts = nil // pipeline_settings writes the mesh-wide list, which the services file overrides in Terraform too
 	}
 	return &s, nil
 }
