@@ -112,6 +112,26 @@ func (e *exit) begin(t *testing.T) {
 	e.began = time.Now()
 }
 
+// adoptServicesFile describes the shop in services.yaml, and deletes the files that this makes needless.
+func (e *exit) adoptServicesFile(t *testing.T, specs []harness.ServiceSpec) {
+	specs = slices.DeleteFunc(specs, func(spec harness.ServiceSpec) bool { return spec.NoSidecar })
+	text := "owner: shop\nservices:\n"
+	for _, spec := range specs {
+		var calls []string
+		for _, load := range spec.Calls {
+			if slices.ContainsFunc(specs, func(called harness.ServiceSpec) bool { return called.Name == load.To }) {
+				calls = append(calls, load.To)
+			}
+		}
+		text += fmt.Sprintf("  %s:\n    calls: [%s]\n", spec.Name, strings.Join(calls, ", "))
+		if spec.Port != 0 {
+			text += fmt.Sprintf("    protocol: %s\n    port: %d\n", cmp.Or(withEnvoy[spec.Name], "tcp"), spec.Port)
+		}
+	}
+	e.mustRun(t, e.operator.Run, "set -e; rm -rf names/* mesh/service-defaults\ncat >mesh/services.yaml <<'END'\n"+text+"END\n"+
+		"lictor apply -yes -prune mesh; lictor apply -plan -prune mesh")
+}
+
 // checkPathsByName is checkPaths without the calls to an upstream, whose address does not show the mesh.
 func (e *exit) checkPathsByName(t *testing.T) {
 	byName := e.shop

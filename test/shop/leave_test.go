@@ -23,9 +23,10 @@ func TestLeave(t *testing.T) {
 	t.Run("failing calls", leaveWithFailingCalls)
 }
 
-// Only this exit takes the page's optional step, which needs the servers and the old path's names.
+// Only this exit takes the page's optional step, which needs the servers and the old path's names. Only its shop has a services file.
 func leaveWithServers(t *testing.T) {
 	e := openExit(t, portsClosed, services(shortDraining))
+	e.adoptServicesFile(t, services(shortDraining))
 	e.openOldPath(t)
 	e.emptyNameTable(t)
 	e.removeSidecars(t)
