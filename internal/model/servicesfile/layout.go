@@ -7,13 +7,13 @@ import (
 
 // The tokens that all readers split alike. A value stays on one line, and a word within brackets has neither a colon nor a question mark.
 const (
-	commonToken = `:?[ \t]+(#.*)?|:$|"([^"\\]|\\.)*":?|'([^']|'')*'|[\[\]{},]`
-	wordStart   = `[^\s\-?:,\[\]{}#&*!|>'"%@` + "`]"
+	anywhere  = `:?[ \t]+(#.*)?|:$|"([^"\\]|\\.)*":?|'([^']|'')*'|[\[\]{},]`
+	wordStart = `[^\s\-?:,\[\]{}#&*!|>'"%@` + "`]"
 )
 
 var (
-	blockToken = regexp.MustCompile(`^(` + commonToken + `|-( +(#.*)?|$)|` + wordStart + `([^\s:]|:+[^\s:]| +[^\s:#])*)`)
-	flowToken  = regexp.MustCompile(`^(` + commonToken + `|` + wordStart + `([^\s:?,\[\]{}]| +[^\s:?,\[\]{}#])*)`)
+	blockToken = regexp.MustCompile(`^(` + anywhere + `|-( +(#.*)?|$)|` + wordStart + `([^\s:]|:+[^\s:]| +[^\s:#])*)`)
+	flowToken  = regexp.MustCompile(`^(` + anywhere + `|` + wordStart + `([^\s:?,\[\]{}]| +[^\s:?,\[\]{}#])*)`)
 	marker     = regexp.MustCompile(`^(---|\.\.\.)( +#.*| *)$`)
 )
 

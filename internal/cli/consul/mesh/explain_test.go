@@ -50,7 +50,8 @@ func TestConnectExplain(t *testing.T) {
 
 func TestConnectExplain_ServicesFile(t *testing.T) {
 	for owner, want := range map[string]bool{"shop": false, "shop+services.yaml": true} {
-		answers := clitest.Answers{explainWebAPI: explainedRequest, "GET /v1/config/proxy-defaults/global": `{"Meta":{"lictor-owner":"` + owner + `"}}`}
+		table := `{"Meta":{"lictor-owner":"` + owner + `"}}`
+		answers := clitest.Answers{explainWebAPI: explainedRequest, "GET /v1/config/proxy-defaults/global": table}
 		got := clitest.NewAPI(t, answers).Run(t, "connect", "explain", "web", "api")
 		if strings.Contains(got.Out, servicesFileHint) != want {
 			t.Errorf("with the owner %s, explain prints\n%s\nwant the hint: %t", owner, got.Out, want)

@@ -45,7 +45,8 @@ func (s *servers) checkNewPorts(ctx context.Context, p *plan, result *configentr
 		case len(lacking) > 0 && !replaced[service]:
 			replaced[service] = true
 			m.What = fmt.Sprintf("%s gets the port %s, which the running tasks of %s lack, so they would lose its name: for a new port, "+
-				"deploy first, with terraform apply, and then run this command", service.Name, tasknames.JoinPorts(added), plural.List(lacking, maxNamed))
+				"deploy first, with terraform apply, and then run this command",
+				service.Name, tasknames.JoinPorts(added), plural.List(lacking, maxNamed))
 			kept = append(kept, m)
 		}
 	}

@@ -87,7 +87,8 @@ func TestServicesFile_WrittenSourcesWin(t *testing.T) {
 			if got := c.allows("reader", "feeds"); got != tc.allowed {
 				t.Errorf("reader => feeds is allowed without restrictions: %v, want %v", got, tc.allowed)
 			}
-			if noted := strings.Contains(out, "services.yaml:5: i.hcl denies the call reader => feeds"); noted != strings.HasPrefix(tc.name, "denial") {
+			noted := strings.Contains(out, "services.yaml:5: i.hcl denies the call reader => feeds")
+			if noted != strings.HasPrefix(tc.name, "denial") {
 				t.Errorf("the plan notes a denial: %v\n%s", noted, out)
 			}
 			if noted := strings.Contains(out, "Permissions for * in i.hcl decide"); noted != (tc.name == "permissions for all") {

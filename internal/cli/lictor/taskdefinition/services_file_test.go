@@ -46,7 +46,7 @@ func TestServicesFile_EqualsFlags(t *testing.T) {
 		{name: "none overrides it", in: plain, args: file + "-name-port=none", want: "-rollback", note: "lacks [80, 5432]"},
 		{name: "rollback of -config overrides it", in: plain, args: config("rollback = false"), want: all},
 		{name: "an empty mesh-wide list", in: plain, args: config("name_ports = []"), want: all + "-rollback"},
-		{name: "name_ports of -config override it", in: plain, args: config("name_ports = [80]"), want: "-name-port=80 -rollback", note: "[5432]"},
+		{name: "ports in -config", in: plain, args: config("name_ports = [80]"), want: "-name-port=80 -rollback", note: "[5432]"},
 		{name: "a named port that the task lacks", in: plain, want: "", note: "has the port admin",
 			args: "-services-file=" + servicesFile(t, "{ protocol: tcp, port: 81, ports: { admin: { protocol: http } } }")},
 		{name: "no room for rollback", in: task(onFargate, nine), args: file, want: all},
