@@ -235,7 +235,13 @@ func (w *world) generateOwnTask(ctx context.Context, t *ownTask) error {
 	if ports, isList := t.value("name_ports").([]any); isList && len(ports) == 0 { // in -config, that would override nothing
 		args = append(args, "-name-port", "none")
 	}
-	if t.generated, err = w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...); err != nil {
+	t.generated, err = w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...)
+	if failed, ok := errors.AsType[*commandError](err); ok && strings.Contains(failed.stderr, " -") { // it advises a flag
+		return fmt.Errorf("%s: %s\nA flag of lictor task-definition is a setting in a file here, such as "+
+			`ports = ["http:8080", "admin:9090"] for -named-port. Name that file with -task-config after this -task`,
+			t.Definition, strings.TrimSpace(failed.stderr))
+	}
+	if err != nil {
 		return err
 	}
 	if t.definition, err = taskdef.Parse([]byte(t.generated)); err != nil {

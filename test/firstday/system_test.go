@@ -63,7 +63,7 @@ func (a *account) writeReader(addrs ...string) {
 	a.writeContainers("reader", container("app", openDatabase+"exec app http", 8080), a.client(append(addrs, "db:5432")...))
 }
 
-var onlyOfReader = regexp.MustCompile(`(?s)  depends_on [^\n]*\n|  load_balancer \{.*?\n  \}\n`)
+var onlyOfReader = regexp.MustCompile(`(?s)  (depends_on|health_check_grace_period_seconds) [^\n]*\n|  load_balancer \{.*?\n  \}\n`)
 
 // writeResources gives a service without a load balancer a copy of the guide's resources for reader.
 func (a *account) writeResources(guide page, name string) {
