@@ -103,6 +103,13 @@ func (d *dayTwo) create(t *testing.T, spec harness.ServiceSpec) {
 	service := d.Create(t, spec)
 	service.ClosePort()
 	service.AwaitSteady(t)
+	harness.Await(t, spec.Name+" is healthy in the mesh, which can follow ECS by a moment", func() error {
+		passing, _, err := d.API.Health().Connect(spec.Name, "", true, nil)
+		if err == nil && len(passing) == 0 {
+			err = errors.New("it has no passing instance")
+		}
+		return err
+	})
 }
 
 // addMail writes the first services file, which lists the moved stock in order to call it.
