@@ -181,6 +181,13 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.nextPrints("mv names", "…\nChanges applied: 1.\n")
 	m.expect("lictor apply -plan -prune mesh", "…Nothing to change.\n")
 	m.awaitPath("mesh")
+
+	owner := strings.TrimSpace(read(t, filepath.Join(m.dir, "mesh/lictor-owner")))
+	imported := strings.NewReplacer("import-shop", owner, "8080", m.port, "http", "tcp") // this stock has no appProtocol
+	m.write("mesh/services.yaml", imported.Replace(m.takeBlock("# mesh/services.yaml")))
+	m.run("lictor apply -prune mesh")
+	m.expect("lictor apply -plan -prune mesh", "…Nothing to change.\n")
+	m.awaitPath("mesh")
 	for _, b := range m.blocks {
 		t.Errorf("the test does not run %q", b.text)
 	}
