@@ -42,6 +42,9 @@ module "servers" {
 }
 """
 
+# The changelog's steps that keep the servers as they are.
+RELEASED_DEFAULTS = "cpu = 1024\nmemory = 2048\naudit_reports = true\n"
+
 STORED = "aws_secretsmanager_secret", "aws_kms_key", "aws_s3_bucket"
 
 # What today's modules change in a state of the release: force_destroy, the CA certificate's policy, the servers' permissions for
@@ -121,6 +124,7 @@ class Moved(flow.Example):
         self.unfinished()
         self.apply_released("step 3", self.plane, self.blocks)
 
+        self.plane = self.plane.replace("trust_tags", RELEASED_DEFAULTS + "trust_tags")
         self.use(False, self.plane, self.blocks)
         self.init()
         changes = self.planned("today's modules")
