@@ -180,7 +180,7 @@ use_calls_tools() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || need python3-redis
 	need redis-check-rdb:redis-tools
 	# The package redis-server has only this link, and a service that would start.
-	command -v redis-server >/dev/null || ln -s "$(command -v redis-check-rdb)" /usr/local/bin/redis-server
+	command -v redis-server >/dev/null || ln -sf "$(command -v redis-check-rdb)" /usr/local/bin/redis-server
 	use_envoy
 }
 
