@@ -101,9 +101,8 @@ func (a *account) startSystem(guide page) {
 }
 
 func (a *account) runJob() {
-	arn := a.run("the job starts", `aws ecs run-task --cluster prod --task-definition refresh --launch-type FARGATE \
-		--network-configuration "$(aws ecs describe-services --cluster prod --services db --query 'services[0].networkConfiguration')" \
-		--query 'tasks[0].taskArn' --output text`)
+	start := strings.Replace(a.readPage("ecs/scheduled-tasks.md").block("run-task"), "nightly-report", "refresh", 1)
+	arn := a.run("the job starts", strings.TrimSpace(start)+" --query 'tasks[0].taskArn' --output text")
 	harness.Await(a.t, "the job reaches its database", func() error {
 		if log := a.VPC.Logs()[path.Base(strings.TrimSpace(arn))+"-app.log"]; !strings.Contains(log, "refreshed") {
 			return fmt.Errorf("it logs %q", log)

@@ -179,7 +179,7 @@ class Team(flow.Example):
     def change_servers(self) -> None:
         """The list of roles refers to a role that has both outputs."""
         settings = 'cpu = 1024\n memory = 2048\n roles = { (aws_iam_role.worker.arn) = ["worker"] }'
-        self.write("servers_override.tf", 'module "control_plane" {\n %s\n}\n' % settings)
+        self.write("servers_override.tf", f'module "control_plane" {{\n {settings}\n}}\n')
         changes = self.plan("other servers")
         assert changes == {SERVERS: ["create", "delete"], SERVERS_SERVICE: ["update"]}, changes
         self.remove("servers_override.tf")

@@ -33,7 +33,7 @@ func TestLeave_Names(t *testing.T) {
 	}{
 		{name: "changed host", calls: "store:9090", names: []object{store}, wantExit: 1, want: "is no name", advice: "stock:9090"},
 		{name: "second name", calls: "store:9090", names: []object{stock, store}, wantExit: 1, advice: "stock:9090"},
-		{name: "unused second name", names: []object{stock, store}, want: "has another name"},
+		{name: "unused second name", names: []object{stock, store}, want: "by another name"},
 		{name: "address in the image", calls: "example.com", names: []object{store}, wantExit: 1, want: "does not show where"},
 		{name: "changed port", calls: "stock:80", names: []object{entry("stock", 80, "stock")}, wantExit: 1, advice: "stock:9090"},
 		{name: "port that no caller has", names: []object{stock, entry("store", 81, "stock")}},
