@@ -4,10 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/servicesfile"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -105,10 +104,4 @@ func without(ports, others []int) []int {
 	return slices.DeleteFunc(slices.Clone(ports), func(port int) bool { return slices.Contains(others, port) })
 }
 
-func listPorts(ports []int) string {
-	var texts []string
-	for _, port := range ports {
-		texts = append(texts, strconv.Itoa(port))
-	}
-	return "[" + strings.Join(texts, ", ") + "]"
-}
+func listPorts(ports []int) string { return "[" + tasknames.JoinPorts(ports) + "]" }
