@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 
@@ -20,7 +21,10 @@ var errHandshakeTooLong = errors.New("the TLS handshake exceeds the size limit o
 func handshake(ctx context.Context, conn *relay.Conn, side func(*tlsTransport, *tls.Config) *tls.Conn, config *tls.Config) error {
 	transport := &tlsTransport{Conn: conn.Transport()}
 	secure := side(transport, config)
-	if err := secure.HandshakeContext(ctx); err != nil {
+	switch err := secure.HandshakeContext(ctx); {
+	case errors.Is(err, context.DeadlineExceeded): // the counts show which side has waited for the other
+		return fmt.Errorf("%w, after sending %d and receiving %d bytes", err, transport.sent, transport.received)
+	case err != nil:
 		return err
 	}
 	transport.established = true
@@ -40,6 +44,7 @@ type tlsTransport struct {
 	net.Conn
 	server      bool
 	established bool
+	sent        int // during the handshake
 	received    int
 	tail        [refusalSize]byte // the last bytes read, which crypto/tls does not return
 	suffix      []byte            // is appended to each write
@@ -67,10 +72,14 @@ func (t *tlsTransport) addToTail(data []byte) {
 
 // Write implements net.Conn.
 func (t *tlsTransport) Write(b []byte) (int, error) {
-	if t.server && !t.established {
-		// The client may have sent data and a reset before the ticket is written. A read returns the error, after that data.
-		_, _ = t.Conn.Write(b)
-		return len(b), nil
+	if !t.established {
+		n, err := t.Conn.Write(b)
+		t.sent += n
+		if t.server {
+			// The client may have sent data and a reset before the ticket is written. A read returns the error, after that data.
+			return len(b), nil
+		}
+		return n, err
 	}
 	if t.suffix == nil {
 		return t.Conn.Write(b)
