@@ -9,8 +9,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/lictor/lictor/internal/lib/stall"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -37,6 +40,7 @@ func TestShapes_SameAsDirect(t *testing.T) {
 	tier.In(t, "ci:calls", "release:shapes")
 	harness.Need(t)
 	seed := tier.Seed(t)
+	logStalls(t)
 	for _, r := range chooseRounds() {
 		t.Run(r.name, func(t *testing.T) {
 			if !tier.Release.Enabled() { // the short round mostly waits
@@ -51,6 +55,16 @@ func TestShapes_SameAsDirect(t *testing.T) {
 			}
 		})
 	}
+}
+
+// logStalls reports when the machine has stood still. The proxies' timeouts run on meanwhile, and a direct call has none.
+func logStalls(t *testing.T) {
+	stalls := stall.Detector{OnStall: func(length time.Duration) {
+		t.Logf("the test has stood still for %v, until %s", length, time.Now().UTC().Format(time.RFC3339Nano))
+	}}
+	var running sync.WaitGroup
+	running.Go(func() { _ = stalls.Run(t.Context()) }) // never fails
+	t.Cleanup(running.Wait)
 }
 
 // compareShape makes the calls without the mesh, and on each route that can carry them.
