@@ -51,6 +51,7 @@ const anywhere = atTop | inPartition | inNamespace
 var keywords = map[string]grammar{
 	"acl":        {ACL, false, anywhere},
 	"agent":      {Agent, true, anywhere},
+	"caller":     {CallerName, true, anywhere},
 	"controller": {Controller, true, atTop | inPartition},
 	"event":      {Event, true, anywhere},
 	"identity":   {Identity, true, anywhere},

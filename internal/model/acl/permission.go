@@ -29,6 +29,7 @@ const (
 	Revocation // revoking the tasks and services of a namespace
 	Routing    // the config entries of a namespace, without the fields that give access to a proxy's credentials
 	Secrets    // no permission, only a deny rule: see Authorizer.HidesSecrets
+	CallerName // calling other services under a name, also through the servers' relay; see decision 161
 	numResources
 )
 
@@ -42,7 +43,7 @@ const (
 
 var resourceNames = [numResources]string{
 	"acl", "agent", "event", "identity", "intention", "key", "keyring", "mesh",
-	"node", "operator", "peering", "query", "service", "session", "controller", "revocation", "routing", "secrets",
+	"node", "operator", "peering", "query", "service", "session", "controller", "revocation", "routing", "secrets", "caller",
 }
 
 // String returns the word used in rules and denials.
@@ -52,7 +53,7 @@ func (r Resource) String() string { return resourceNames[r] }
 // The default policy does not, because that would bypass the deny rules of existing policies. Nor does global-management,
 // which has the broad permissions, and which older agents have to parse.
 func (r Resource) narrow() bool {
-	return r == Controller || r == Revocation || r == Routing || r == Secrets
+	return r == Controller || r == Revocation || r == Routing || r == Secrets || r == CallerName
 }
 
 // fold returns the normalized name of an object of type r. Only keys, events and ECS clusters are case-sensitive.
@@ -134,6 +135,9 @@ var (
 	ControllerWrite = Permission{Resource: Controller, Access: Write}
 	RevocationWrite = Permission{Resource: Revocation, Access: Write}
 	RoutingWrite    = Permission{Resource: Routing, Access: Write}
+
+	// CallerWrite is narrow too, but the relay accepts nothing in its place.
+	CallerWrite = Permission{Resource: CallerName, Access: Write}
 
 	// RoutingWriteAll is RoutingWrite that, with the wildcard namespace, applies to every namespace of the partition.
 	RoutingWriteAll = Permission{Resource: Routing, Access: Write, WritePrefix: true}
