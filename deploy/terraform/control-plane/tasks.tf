@@ -15,6 +15,16 @@ resource "aws_vpc_security_group_ingress_rule" "from_proxies" {
   ip_protocol                  = "tcp"
 }
 
+# The servers relay the calls of people: docs/decisions/0161-relay-for-people.md.
+resource "aws_vpc_security_group_ingress_rule" "from_relay" {
+  description                  = "Calls that the servers relay"
+  security_group_id            = aws_security_group.tasks.id
+  referenced_security_group_id = aws_security_group.server.id
+  from_port                    = 20000
+  to_port                      = 20000
+  ip_protocol                  = "tcp"
+}
+
 resource "aws_vpc_security_group_egress_rule" "to_proxies" {
   description                  = "Other proxies"
   security_group_id            = aws_security_group.tasks.id
