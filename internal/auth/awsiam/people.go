@@ -28,7 +28,8 @@ func (s *settings) validatePeople() error {
 func (s *settings) personIdentity(p principal, facts principalDetails) (authmethod.Identity, error) {
 	roles := s.People.Roles(people.Entity{Partition: p.partition, Account: p.account, Kind: p.kind, Name: p.name})
 	if len(roles) == 0 {
-		const change = "an admin can add it to viewers, operators, namespace_operators or admins, in the module control-plane or for lictor setup"
+		const change = "an admin can add it to viewers, operators, namespace_operators, admins or call_as, " +
+			"in the module control-plane or for lictor setup"
 		return authmethod.Identity{}, authmethod.WithHint(
 			errs.Errorf(errs.Denied, "IAM principal %s is not trusted: %s", clip(p.canonical()), change),
 			authmethod.Hint{Principal: p.canonical(), Session: p.session, Change: "if the principal is yours, " + change})

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/people"
@@ -94,8 +93,8 @@ func (m *method) standardRule(r *authmethod.BindingRule) (limit string, standard
 	}
 	switch purposeOf(m.Method) {
 	case forPeople:
-		return builtinLimit(r.BindName),
-			people.Rank(r.BindName) > 0 && is(authmethod.BindRole, r.BindName, hasRole(r.BindName))
+		return people.Rules(r.BindName),
+			people.IsBuiltin(r.BindName) && is(authmethod.BindRole, r.BindName, hasRole(r.BindName))
 	case forController:
 		return fmt.Sprintf(`controller %q { policy = "write" }`, m.controlledCluster()), is(authmethod.BindPolicy, m.Name, "")
 	case forClients:
@@ -127,16 +126,4 @@ func (m *method) standardSelector(r authmethod.BindingRule) (string, bool) {
 		}
 	}
 	return "", false
-}
-
-func builtinLimit(role string) string {
-	switch scope, scoped := people.ScopeOf(role); {
-	case scoped:
-		return acl.OperatorRules([]tenancy.Scope{scope})
-	case role == people.Operator:
-		return acl.OperatorRules(nil)
-	case role == people.Admin:
-		return acl.BuiltinPolicies()[0].Rules
-	}
-	return acl.ViewerRules()
 }

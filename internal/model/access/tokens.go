@@ -156,7 +156,7 @@ func (l *login) missing(links []link) (lost []link) {
 	}
 	for _, have := range links {
 		higher := func(p link) bool { return p.role != nil && people.Covers([]string{p.name}, have.name) }
-		promoted := have.role != nil && people.Rank(have.name) > 0 && slices.ContainsFunc(l.links, higher)
+		promoted := have.role != nil && people.IsBuiltin(have.name) && slices.ContainsFunc(l.links, higher)
 		if promoted || slices.Contains(possible, have) {
 			continue
 		}

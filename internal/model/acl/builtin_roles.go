@@ -31,6 +31,16 @@ func OperatorRules(scopes []tenancy.Scope) string {
 	return join(rules...)
 }
 
+// CallAsRules returns the rules of the built-in role for one name of the setting call_as.
+func CallAsRules(s tenancy.Scope, name string) string {
+	return nest("partition", s.Partition, nest("namespace", s.Namespace, labelledRule("caller", name, Write)))
+}
+
+// CallerRules returns the rules of the built-in role caller: the reads that the tasks of a partition have.
+func CallerRules(partition string) string {
+	return nest("partition", partition, nest("namespace_prefix", "", prefixRule("node", Read)+prefixRule("service", Read)))
+}
+
 // roleRules returns the reads that the roles share, with further rules for every namespace.
 func roleRules(inNamespaces string) string {
 	return unlabelledRule("operator", Read) + unlabelledRule("secrets", Deny) + nest("partition_prefix", "", join(

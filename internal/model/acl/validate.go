@@ -7,9 +7,11 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
+// MaxPolicyName is the length limit of a policy's name.
+const MaxPolicyName = 128
+
 // Longest names, in bytes.
 const (
-	maxPolicyName   = 128
 	maxRoleName     = 256
 	maxIdentityName = 256
 )
@@ -56,8 +58,8 @@ func checkPolicyName(name string) error {
 	switch {
 	case name == "":
 		return errs.New(errs.Invalid, "Invalid Policy: no Name is set")
-	case len(name) > maxPolicyName:
-		return errs.Errorf(errs.Invalid, "Invalid Policy: invalid Name. Length must be greater than 0 and less than %d", maxPolicyName)
+	case len(name) > MaxPolicyName:
+		return errs.Errorf(errs.Invalid, "Invalid Policy: invalid Name. Length must be greater than 0 and less than %d", MaxPolicyName)
 	case strings.HasPrefix(name, "/") || strings.HasPrefix(name, reservedNames):
 		return errs.Errorf(errs.Invalid, "Invalid Policy: invalid Name. Names cannot be prefixed with '/' or '%s'", reservedNames)
 	case !onlyOf(name, letter+"-_/") || strings.Count(name, "/") > 1:

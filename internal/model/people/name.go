@@ -46,7 +46,8 @@ func ParseName(text string) (string, error) {
 	name, _ := splitPrincipal(strings.TrimSpace(text))
 	if e, err := ParseARN(name); err == nil {
 		if e.Kind == "role" && e.Session == "" {
-			return "", fmt.Errorf("%s is an IAM role and not a person: to end all of its logins, remove it from admins, operators or viewers", name)
+			return "", fmt.Errorf("%s is an IAM role and not a person: to end all of its logins, "+
+				"remove it from admins, operators, viewers and call_as", name)
 		}
 		name, _ = splitPrincipal(e.Principal())
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -42,7 +43,7 @@ func ScopeOf(role string) (tenancy.Scope, bool) {
 	return s, err == nil && OperatorIn(s) == role
 }
 
-// Rank orders the built-in roles: each includes those of a lower rank. It is 0 for other roles.
+// Rank orders the built-in roles: each includes those of a lower rank. It is 0 for other roles, and for those of call_as.
 func Rank(role string) int {
 	if _, scoped := ScopeOf(role); scoped {
 		return 2
@@ -50,19 +51,51 @@ func Rank(role string) int {
 	return map[string]int{Viewer: 1, Operator: 3, Admin: 4}[role]
 }
 
-// Covers reports whether roles include the permissions of the built-in role.
-func Covers(roles []string, role string) bool {
-	return slices.ContainsFunc(roles, func(r string) bool { return r == role || Rank(r) > Rank(role) })
+// IsBuiltin reports whether role is one of the built-in roles.
+func IsBuiltin(role string) bool { return Rank(role) > 0 || IsOfCallAs(role) }
+
+// Rules returns the rules of a built-in role, for a policy in the default scope.
+func Rules(role string) string {
+	if name, ok := CallNameOf(role); ok {
+		return acl.CallAsRules(name.Scope, name.Name)
+	}
+	if partition, ok := callerPartition(role); ok {
+		return acl.CallerRules(partition)
+	}
+	switch scope, scoped := ScopeOf(role); {
+	case scoped:
+		return acl.OperatorRules([]tenancy.Scope{scope})
+	case role == Operator:
+		return acl.OperatorRules(nil)
+	case role == Admin:
+		return acl.BuiltinPolicies()[0].Rules
+	}
+	return acl.ViewerRules()
 }
 
-// Title returns built-in roles in words, such as "operator in default/shop".
+// Covers reports whether roles include the permissions of the built-in role. No rank includes a name.
+func Covers(roles []string, role string) bool {
+	_, isName := CallNameOf(role)
+	return slices.ContainsFunc(roles, func(r string) bool { return r == role || !isName && Rank(r) > Rank(role) })
+}
+
+// Title returns built-in roles in words, such as "operator in default/shop" or "viewer, calling as developers".
 func Title(roles []string) string {
-	titles := make([]string, len(roles))
-	for i, role := range roles {
-		titles[i] = strings.TrimPrefix(role, "lictor-")
+	var titles, names []string
+	for _, role := range roles {
 		if s, scoped := ScopeOf(role); scoped {
-			titles[i] = "operator in " + s.String()
+			titles = append(titles, "operator in "+s.String())
+		} else if name, ok := CallNameOf(role); ok {
+			names = append(names, name.String())
+		} else if _, ok := callerPartition(role); !ok {
+			titles = append(titles, strings.TrimPrefix(role, "lictor-"))
 		}
+	}
+	if len(titles) == 0 && len(roles) > 0 {
+		titles = []string{"caller"}
+	}
+	if len(names) > 0 {
+		titles = append(titles, "calling as "+strings.Join(names, " or "))
 	}
 	return strings.Join(titles, ", ")
 }
@@ -90,7 +123,7 @@ func (m Mapping) Validate() error {
 			if _, err := ParseARN(arn); err != nil {
 				return fmt.Errorf("%s[%q]: %w", ConfigKey, owner, err)
 			}
-			if i := slices.IndexFunc(roles, func(role string) bool { return Rank(role) == 0 }); i >= 0 {
+			if i := slices.IndexFunc(roles, func(role string) bool { return !IsBuiltin(role) }); i >= 0 {
 				return fmt.Errorf("%s[%q][%q]: %q is not a built-in role, such as %s", ConfigKey, owner, arn, roles[i], Viewer)
 			}
 		}
@@ -106,7 +139,7 @@ func (m Mapping) ARNs() (arns []string) {
 	return arns
 }
 
-// Roles returns the highest of the roles that are granted to the caller, sorted. Only namespace operators have several.
+// Roles returns the roles of the caller's login, sorted: the highest that are granted, and those of its names.
 func (m Mapping) Roles(caller Entity) []string {
 	var all []string
 	for _, grants := range m {
@@ -116,10 +149,12 @@ func (m Mapping) Roles(caller Entity) []string {
 			}
 		}
 	}
-	highest := 0
-	for _, role := range all {
-		highest = max(highest, Rank(role))
+	for _, name := range CallNames(all) {
+		all = append(all, CallerIn(name.Partition))
 	}
-	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(role string) bool { return Rank(role) < highest })
+
+	included := func(role string) bool {
+		return slices.ContainsFunc(all, func(other string) bool { return other != role && Covers([]string{other}, role) })
+	}
+	return slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(all)), included))
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/apiclient"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -33,6 +32,7 @@ type People struct {
 	ServerID                   string // see people.ServerID; the module's has precedence, and "" keeps the stored one
 	Viewers, Operators, Admins []string
 	NamespaceOperators         map[string][]string // "namespace" or "partition/namespace", by ARN
+	CallAs                     map[string][]string // see people.ParseCallName, by ARN
 }
 
 // Validate returns an error that begins with the name of the setting.
@@ -43,7 +43,8 @@ func (w People) Validate() error {
 
 // Warnings returns a message for each valid entry that looks like a list. Names and paths in IAM can contain its separator.
 func (w People) Warnings() (warnings []string) {
-	entries := slices.Concat(w.Viewers, w.Operators, w.Admins, slices.Sorted(maps.Keys(w.NamespaceOperators)))
+	entries := slices.Concat(w.Viewers, w.Operators, w.Admins, slices.Sorted(maps.Keys(w.NamespaceOperators)),
+		slices.Sorted(maps.Keys(w.CallAs)))
 	for _, arn := range people.SplitARNs(entries...) {
 		if e, err := people.ParseARN(arn); err == nil && strings.ContainsAny(arn, ",;") {
 			warnings = append(warnings, fmt.Sprintf("%q admits only the %s %q: to list several, write the full ARN of each", arn, e.Kind, e.Name))
@@ -54,7 +55,7 @@ func (w People) Warnings() (warnings []string) {
 
 // IsEmpty reports whether w names nobody.
 func (w People) IsEmpty() bool {
-	return len(w.Viewers)+len(w.Operators)+len(w.Admins)+len(w.NamespaceOperators) == 0
+	return len(w.Viewers)+len(w.Operators)+len(w.Admins)+len(w.NamespaceOperators)+len(w.CallAs) == 0
 }
 
 func (w People) owner() string { return cmp.Or(w.Owner, moduleOwner) }
@@ -89,6 +90,18 @@ func (w People) grants() (people.Grants, error) {
 			err = cmp.Or(err, add("namespace_operators", people.OperatorIn(scope), arn))
 		}
 	}
+	for _, arn := range slices.Sorted(maps.Keys(w.CallAs)) {
+		if len(w.CallAs[arn]) == 0 {
+			return nil, fmt.Errorf(`call_as: %q has no name: list one, such as ["developers"], or remove the entry`, arn)
+		}
+		for _, text := range w.CallAs[arn] {
+			name, invalid := people.ParseCallName(text)
+			if invalid != nil {
+				return nil, fmt.Errorf("call_as: %q: %w", arn, invalid)
+			}
+			err = cmp.Or(err, add("call_as", name.Role(), arn))
+		}
+	}
 	return grants, err
 }
 
@@ -108,6 +121,9 @@ func rolesOf(m people.Mapping) []string {
 			roles = append(roles, granted...)
 		}
 	}
+	for _, name := range people.CallNames(roles) {
+		roles = append(roles, people.CallerIn(name.Partition))
+	}
 	return slices.Compact(slices.Sorted(slices.Values(roles)))
 }
 
@@ -115,18 +131,10 @@ func rolesOf(m people.Mapping) []string {
 func builtinRoles(names []string) (r Resources) {
 	for _, name := range names {
 		description := "Built-in role of lictor login: " + people.Title([]string{name})
-		policy := api.ACLPolicy{Name: name, Description: description}
-		switch scope, scoped := people.ScopeOf(name); {
-		case scoped:
-			policy.Rules = acl.OperatorRules([]tenancy.Scope{scope})
-		case name == people.Operator:
-			policy.Rules = acl.OperatorRules(nil)
-		case name == people.Admin:
+		policy := api.ACLPolicy{Name: name, Description: description, Rules: people.Rules(name)}
+		if name == people.Admin {
 			policy.Name = "global-management"
-		default:
-			policy.Rules = acl.ViewerRules()
-		}
-		if policy.Rules != "" {
+		} else {
 			r.Policies = append(r.Policies, policy)
 		}
 		r.Roles = append(r.Roles, api.ACLRole{Name: name, Description: description, Policies: []*api.ACLLink{{Name: policy.Name}}})

@@ -22,6 +22,7 @@ const AccessVariable = "LICTOR_ACCESS"
 type Access struct {
 	Viewers, Operators, Admins []string
 	NamespaceOperators         map[string][]string
+	CallAs                     map[string][]string `json:",omitempty"`
 
 	Controllers        []aclsetup.Controller
 	RolePath, ServerID string // for the tasks of Controllers
@@ -43,6 +44,7 @@ func parseAccess(text string) (a Access, err error) {
 func (a Access) people(serverID string) aclsetup.People {
 	return aclsetup.People{
 		ServerID: serverID, Viewers: a.Viewers, Operators: a.Operators, Admins: a.Admins, NamespaceOperators: a.NamespaceOperators,
+		CallAs: a.CallAs,
 	}
 }
 

@@ -35,7 +35,7 @@ func (p *loginPlan) namePrincipal() {
 
 // nameSubject names a login with a browser or with a built-in role, so that the person can be revoked. Other logins are of workloads.
 func (p *loginPlan) nameSubject() {
-	isPerson := p.method.Type == "oidc" || slices.ContainsFunc(p.token.Roles, func(role acl.Link) bool { return people.Rank(role.Name) > 0 })
+	isPerson := p.method.Type == "oidc" || slices.ContainsFunc(p.token.Roles, func(role acl.Link) bool { return people.IsBuiltin(role.Name) })
 	name := cmp.Or(p.id.Variables["value.email"], p.id.Principal)
 	if isPerson && name != "" {
 		p.token.Principal = name + " (" + p.method.Name + ")"
@@ -99,7 +99,7 @@ func (e *AuthMethods) endUnmapped(ctx context.Context, m *authmethod.Method) err
 		roles := mapping.Roles(caller)
 		lost := func(link acl.Link) bool {
 			role, _ := tx.Role(nil, t.Scope, link.ID) // nil after an error
-			return role == nil || !people.Covers(roles, role.Name)
+			return role == nil || people.IsBuiltin(role.Name) && !people.Covers(roles, role.Name)
 		}
 		if len(roles) > 0 && !slices.ContainsFunc(t.Roles, lost) {
 			continue

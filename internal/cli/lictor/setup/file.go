@@ -80,8 +80,8 @@ type SetupFile struct {
 	// servers' host name. For `lictor connect`, use `ECS-CLUSTER-ARN/NAME`. Default: the stored one, or for tasks the trust domain.
 	// For people and tasks, that of the module `control-plane` has precedence.
 	ServerID string `json:"server_id"`
-	// The ARNs of the IAM roles and users that `lictor login` makes viewers. A file with any of the four settings for people replaces
-	// all four, and needs no `accounts`. Without them, the mapping stays.
+	// The ARNs of the IAM roles and users that `lictor login` makes viewers. A file with any of the five settings for people replaces
+	// all five, and needs no `accounts`. Without them, the mapping stays.
 	Viewers *[]string `json:"viewers"`
 	// The ARNs of the operators of all namespaces.
 	Operators *[]string `json:"operators"`
@@ -89,6 +89,9 @@ type SetupFile struct {
 	NamespaceOperators *map[string][]string `json:"namespace_operators"`
 	// The ARNs of the admins.
 	Admins *[]string `json:"admins"`
+	// The names under which an ARN calls services with `lictor run`: `NAME`, `NAMESPACE/NAME` or `PARTITION/NAMESPACE/NAME`. Intentions
+	// decide what a name may call. An ARN needs no other role for this, and no role includes a name.
+	CallAs *map[string][]string `json:"call_as"`
 	// The controllers that may log in, each for one ECS cluster. Needs `server_id`. If absent, the current ones stay; `[]` removes them.
 	Controllers *[]aclsetup.Controller `json:"controllers"`
 	// The names of the ACL objects.
@@ -149,7 +152,8 @@ func parseSetup(text []byte) (*SetupFile, error) {
 		return nil, err
 	}
 	rest := *f
-	rest.ServerID, rest.Viewers, rest.Operators, rest.NamespaceOperators, rest.Admins, rest.Region = "", nil, nil, nil, nil, ""
+	rest.Viewers, rest.Operators, rest.NamespaceOperators, rest.Admins, rest.CallAs = nil, nil, nil, nil, nil
+	rest.ServerID, rest.Region = "", ""
 	f.noTasks = f.hasPeople() && reflect.ValueOf(rest).IsZero()
 	f.onlyLogins = hasOnlyLogins(rest)
 	f.fill()

@@ -27,13 +27,13 @@ func valueOf[T any](p *T) (value T) {
 
 // hasPeople reports whether the file replaces the mapping of people. A file for one partition's tasks leaves it unchanged.
 func (f *SetupFile) hasPeople() bool {
-	return f.Viewers != nil || f.Operators != nil || f.NamespaceOperators != nil || f.Admins != nil
+	return f.Viewers != nil || f.Operators != nil || f.NamespaceOperators != nil || f.Admins != nil || f.CallAs != nil
 }
 
 func (f *SetupFile) people() aclsetup.People {
 	return aclsetup.People{
 		Owner: owner, ServerID: f.ServerID, Viewers: valueOf(f.Viewers), Operators: valueOf(f.Operators), Admins: valueOf(f.Admins),
-		NamespaceOperators: valueOf(f.NamespaceOperators),
+		NamespaceOperators: valueOf(f.NamespaceOperators), CallAs: valueOf(f.CallAs),
 	}
 }
 

@@ -36,6 +36,7 @@ const details = `FILE is in HCL or JSON. Set only what you need:
   token_ttl     = "1h"                # lifetime of the tokens, which tasks renew
   issuers       = ["https://…"]       # token issuers, from aws iam enable-outbound-web-identity-federation
   admins        = ["ARN"]             # IAM roles for lictor login; also viewers, operators, namespace_operators
+  call_as       = { "ARN" = ["developers"] } # the names under which they call services with lictor run
   server_id     = "consul.acme.com"   # the ID of these servers, which each login must name
   controllers   = [{ role = "ARN", cluster = "ARN" }] # controllers that may log in; needs server_id
   secrets {                           # store these files in Secrets Manager for the tasks
