@@ -22,6 +22,7 @@ var hiddenFlags = map[string][]string{
 		"app", "envoy-image", "follow-secrets", "kind", "load-balancer-port", "named-port", "port", "script", "service", "services-file",
 		"task-role", "token-secret", "transparent",
 	},
+	"lictor connect":                       {"service", "service-port"},
 	"consul join":                          {"wan"},
 	"consul operator autopilot set-config": {"disable-upgrade-migration", "redundancy-zone-tag", "upgrade-version-tag"},
 	"consul troubleshoot proxy":            {"namespace", "partition"},

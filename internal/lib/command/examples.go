@@ -24,8 +24,8 @@ lictor completion fish >~/.config/fish/completions/lictor.fish`,
 lictor connect
 # Run one command against the servers in the ECS cluster staging.
 lictor connect -cluster staging lictor doctor api
-# Call the service web from your laptop.
-lictor connect -service web curl http://127.0.0.1:8080/`,
+# Call the service api from your laptop, with the name developers from call_as.
+lictor connect lictor run -service developers -upstream api:8080 curl http://127.0.0.1:8080/health`,
 
 	"lictor demo-proxy": `# Run the proxy of a task.
 lictor demo-proxy -config-path envoy-bootstrap.json

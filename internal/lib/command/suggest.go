@@ -78,6 +78,9 @@ func (c *Command) suggestFlag(fs *flag.FlagSet, name string) string {
 	}
 	var names, longer []string
 	fs.VisitAll(func(f *flag.Flag) {
+		if f.Usage == "" { // not in the help
+			return
+		}
 		names = append(names, "-"+f.Name)
 		if strings.HasPrefix(f.Name, name+"-") || strings.HasSuffix(f.Name, "-"+name) {
 			longer = append(longer, "-"+f.Name)

@@ -15,13 +15,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 )
 
-// destination is a port of a host that the servers reach, or without a host one of the server itself.
-type destination struct {
-	host string
-	port int
-}
-
-var apiPort = destination{port: 8500}
+// apiPort is the port of a server to which a tunnel leads.
+const apiPort = 8500
 
 // channel is an open session to one server, with its plugin.
 type channel struct {
@@ -46,14 +41,14 @@ func (s serverState) String() string {
 
 // chooseChannel returns a channel to the first server that works, and why it has skipped others. If none works, it takes the best:
 // a cluster without a leader can only be repaired through a tunnel.
-func (a *account) chooseChannel(ctx context.Context, tasks []*serverTask, to destination) (_ *channel, skipped []string, _ error) {
+func (a *account) chooseChannel(ctx context.Context, tasks []*serverTask) (_ *channel, skipped []string, _ error) {
 	var best *channel
 	for i, task := range tasks {
 		timeout := a.timeouts.open
 		if i == len(tasks)-1 && best == nil {
 			timeout = a.timeouts.openLast
 		}
-		c, err := a.openChannel(ctx, task, to, timeout)
+		c, err := a.openChannel(ctx, task, timeout)
 		if err != nil && affectsAllServers(ctx, err) {
 			a.closeChannel(ctx, best)
 			return nil, nil, err
@@ -101,12 +96,12 @@ func lacksAgent(err error) bool {
 	return ok && (failure.ErrorCode() == "TargetNotConnected" || failure.ErrorCode() == "InvalidTarget")
 }
 
-func (a *account) openChannel(ctx context.Context, task *serverTask, to destination, timeout time.Duration) (*channel, error) {
+func (a *account) openChannel(ctx context.Context, task *serverTask, timeout time.Duration) (*channel, error) {
 	reserved, err := listenLocal(0)
 	if err != nil {
 		return nil, err
 	}
-	s, err := a.startSession(ctx, task, to, portOf(reserved))
+	s, err := a.startSession(ctx, task, portOf(reserved))
 	if err != nil {
 		_ = reserved.Close()
 		return nil, err
@@ -117,9 +112,9 @@ func (a *account) openChannel(ctx context.Context, task *serverTask, to destinat
 		return nil, err
 	}
 
-	c := &channel{task: task, session: s, plugin: p, state: working}
+	c := &channel{task: task, session: s, plugin: p}
 	err = p.awaitPort(ctx, timeout)
-	if err == nil && to == apiPort {
+	if err == nil {
 		c.state, err = a.probe(ctx, p.address)
 	}
 	if err != nil {

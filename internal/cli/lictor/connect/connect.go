@@ -14,25 +14,24 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/hashicorp/consul/api"
-
 	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/logins"
-	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/procgroup"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
 type options struct {
-	aws                       awscreds.Options
-	cluster, name, service    string
-	server, port, servicePort int
-	serverID                  string
-	management, shell         bool
-	ownStreams                bool // the command has the streams of this process
-	flags                     *flag.FlagSet
+	aws               awscreds.Options
+	cluster, name     string
+	server, port      int
+	portRequired      bool // no other port will do
+	serverID          string
+	management, shell bool
+	ownStreams        bool // the command has the streams of this process
+	flags             *flag.FlagSet
+	removed           removedFlags
 }
 
 // registerCluster registers the flags that select credentials and servers.
@@ -55,10 +54,14 @@ If CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE is already set, the command keeps
 uses the token from lictor login, or logs in with your AWS credentials until COMMAND ends.
 
 The servers need no open port. If a server fails or stops, the tunnel moves to another server. -profile
-and -region also apply to the lictor and consul commands that you run inside.`
+and -region also apply to the lictor and consul commands that you run inside.
+
+To call a service through the tunnel, use lictor run as COMMAND.`
 
 // Command returns lictor connect.
-func Command() *command.Command {
+func Command() *command.Command { return newCommand(apiPort) }
+
+func newCommand(defaultPort int) *command.Command {
 	var o options
 	return &command.Command{
 		Name:  "connect",
@@ -67,7 +70,7 @@ func Command() *command.Command {
 		Long: `It opens a tunnel through AWS Session Manager, logs you in, and runs COMMAND or your shell. There,
 lictor and consul commands work without further settings. You need AWS's session-manager-plugin in your
 PATH.`,
-		Usual:   []string{"cluster", "profile", "region", "service"},
+		Usual:   []string{"cluster", "profile", "region"},
 		Details: connectDetails,
 		Flags: func(fs *flag.FlagSet) {
 			o.flags = fs
@@ -77,17 +80,19 @@ PATH.`,
 			fs.IntVar(&o.server, "server", 0,
 				"With the Terraform module \"servers\", connect to the server with this `number`, such as 2 for consul-server-2 "+
 					"(default: any server that works)")
-			fs.IntVar(&o.port, "port", 8500, "The local `port` for the servers' API and web UI")
-			fs.StringVar(&o.service, "service", "",
-				"Also forward a local port to the service with this `name`. These calls bypass the mesh and come from a Lictor "+
-					"server, so they hang unless the service's security group admits the servers")
-			fs.IntVar(&o.servicePort, "service-port", 8080, "The local `port` for -service")
+			fs.IntVar(&o.port, "port", defaultPort,
+				"The local `port` for the servers' API and web UI. Without this flag, a free port replaces the default if that is in use")
+			o.removed.register(fs)
 		},
 		Run: o.run,
 	}
 }
 
 func (o *options) run(ctx context.Context, env *command.Env, args []string) error {
+	if o.isSet("service") || o.isSet("service-port") {
+		return o.replacementError(args)
+	}
+	o.portRequired = o.isSet("port")
 	o.shell = len(args) == 0
 	o.ownStreams = env.In == os.Stdin // the search for an MFA code may replace env.In
 	secret, err := ownToken(env)
@@ -120,19 +125,6 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 		}
 		variables = append(variables, "CONSUL_HTTP_TOKEN="+secret, "CONSUL_HTTP_TOKEN_FILE=", logins.ConnectedVariable+"="+hashOf(secret))
 	}
-	if o.service != "" {
-		config := api.DefaultConfig()
-		config.Scheme, config.Address, config.Token, config.TokenFile = "http", t.URL, secret, ""
-		host, port, err := findInstance(ctx, config, o.service)
-		if err != nil {
-			return err
-		}
-		service, err := t.forwardService(ctx, destination{host: host, port: port}, o.servicePort)
-		if err != nil {
-			return err
-		}
-		defer service.close()
-	}
 	link, closeLink, err := t.serveUILink(secret)
 	if err != nil {
 		return err
@@ -140,6 +132,9 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 	defer closeLink()
 	if o.shell {
 		args = []string{cmp.Or(env.Getenv("SHELL"), "sh")}
+		if o.port != 0 && portOf(t.listener) != o.port {
+			fmt.Fprintf(env.Err, "Port %d is in use, so this tunnel is at %s.\n", o.port, t.URL)
+		}
 		fmt.Fprintf(env.Err, "Open the web UI with %s\nExit the shell to disconnect.\n", link)
 	}
 	if ctx.Err() != nil {
@@ -158,19 +153,10 @@ func (o *options) commandPrefix(program string) string {
 	return shellquote.Command(append([]string{"lictor", "connect"}, lictor.FlagWords(o.flags)...)...)
 }
 
-func findInstance(ctx context.Context, config *api.Config, service string) (host string, port int, err error) {
-	client, err := apiclient.Open(config)
-	if err != nil {
-		return "", 0, err
-	}
-	entries, _, err := client.Health().Service(service, "", true, new(api.QueryOptions).WithContext(ctx))
-	if err != nil {
-		return "", 0, fmt.Errorf("cannot look up the instances of %s: %w", service, err)
-	}
-	if len(entries) == 0 {
-		return "", 0, fmt.Errorf("%s has no healthy instance; lictor doctor -role %[1]s finds the cause", service)
-	}
-	return cmp.Or(entries[0].Service.Address, entries[0].Node.Address), entries[0].Service.Port, nil
+// isSet reports whether the command line has a flag.
+func (o *options) isSet(name string) (set bool) {
+	o.flags.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
 }
 
 // runCommand passes SIGTERM and SIGHUP on to the command, which gets Ctrl-C from the terminal. The sessions end after it.

@@ -116,3 +116,53 @@ func TestConnect_PassesItsCommandLine(t *testing.T) {
 		}
 	}
 }
+
+// runConnect runs a command with the given variables and no others.
+func runConnect(t *testing.T, c *command.Command, variables map[string]string, args ...string) (code int, stdout, stderr string) {
+	var out, errOut bytes.Buffer
+	env := &command.Env{Out: &out, Err: &errOut, Getenv: func(name string) string { return variables[name] }}
+	code = command.Run(t.Context(), env, c, args)
+	return code, out.String(), errOut.String()
+}
+
+func TestConnect_LeavesFlagsToItsCommand(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	fakeECS(t, server.URL)
+
+	const want = "run -service developers -upstream api:8080 -port 1 -h -- curl"
+	args := append([]string{"-management-token", "-port=0", "echo"}, strings.Fields(want)...)
+	if code, stdout, stderr := runConnect(t, Command(), nil, args...); code != 0 || stdout != want+"\n" || stderr != "" {
+		t.Errorf("exit code %d, arguments %q, errors %q; want 0, %q and none", code, stdout, stderr, want)
+	}
+}
+
+func TestConnect_DefaultPortInUse(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	listener, port := fakeECS(t, server.URL)
+	defaultPort, defaultURL := portOf(listener), "http://127.0.0.1:"+port
+	shell := filepath.Join(t.TempDir(), "shell")
+	if err := os.WriteFile(shell, []byte("#!/bin/sh\nprintf %s $CONSUL_HTTP_ADDR\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	run := func(args ...string) (code int, address, stderr string) {
+		return runConnect(t, newCommand(defaultPort), map[string]string{"SHELL": shell}, append([]string{"-management-token"}, args...)...)
+	}
+	t.Setenv("CONSUL_HTTP_ADDR", defaultURL) // as in the shell of another lictor connect
+
+	if code, address, stderr := run(shell); code != 0 || address == "" || address == defaultURL || stderr != "" {
+		t.Errorf("a command: exit code %d, address %q, %q; want 0, another port than %s and no message", code, address, stderr, port)
+	}
+	if code, address, stderr := run(); code != 0 || !strings.Contains(stderr, port+" is in use, so this tunnel is at "+address+".\n") {
+		t.Errorf("a shell: exit code %d, %q; want 0 and its address %s", code, stderr, address)
+	}
+	if code, _, stderr := run("-port", port, shell); code != 1 || !strings.Contains(stderr, "address already in use") {
+		t.Errorf("-port with the default: exit code %d, %q; want 1, since it is in use", code, stderr)
+	}
+
+	_ = listener.Close()
+	if code, address, stderr := run(); code != 0 || address != defaultURL || strings.Contains(stderr, "in use") {
+		t.Errorf("a free default: exit code %d, address %q, %q; want 0 and %s", code, address, stderr, defaultURL)
+	}
+}

@@ -3,7 +3,6 @@ package connect
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -15,12 +14,11 @@ import (
 	"github.com/lictor/lictor/internal/lib/relay"
 )
 
-// forwarder leads a local port to a destination, through one server at a time. It listens itself, so that no other program can take
+// forwarder leads a local port to the API, through one server at a time. It listens itself, so that no other program can take
 // the port, and get the token, while it changes the server. New connections wait for that.
 type forwarder struct {
 	account  *account
 	servers  *servers
-	to       destination
 	listener net.Listener
 	first    *channel
 	closed   chan struct{} // afterwards any program can take the port
@@ -30,26 +28,22 @@ type forwarder struct {
 	address chan string // delivers the address of the current plugin, for as long as there is one
 }
 
-func listenLocal(port int) (net.Listener, error) {
-	return net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-}
+func localAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
+func listenLocal(port int) (net.Listener, error) { return net.Listen("tcp", localAddress(port)) }
 
 func portOf(listener net.Listener) int { return listener.Addr().(*net.TCPAddr).Port }
 
-// forward opens a local port, or a free one for 0. ctx limits only the opening: Ctrl-C is for the user's command.
-func (a *account) forward(ctx context.Context, s *servers, to destination, localPort int) (*forwarder, error) {
-	listener, err := listenLocal(localPort)
-	if err != nil {
-		return nil, fmt.Errorf("%w; choose another local port with -port or -service-port", err)
-	}
-	c, skipped, err := a.chooseChannel(ctx, s.tasks, to)
+// forward serves listener, and closes it in the end. ctx limits only the opening: Ctrl-C is for the user's command.
+func (a *account) forward(ctx context.Context, s *servers, listener net.Listener) (*forwarder, error) {
+	c, skipped, err := a.chooseChannel(ctx, s.tasks)
 	if err != nil {
 		_ = listener.Close()
 		return nil, err
 	}
 	a.reportChoice(c, skipped)
 
-	f := &forwarder{account: a, servers: s, to: to, listener: listener, first: c, closed: make(chan struct{}), address: make(chan string)}
+	f := &forwarder{account: a, servers: s, listener: listener, first: c, closed: make(chan struct{}), address: make(chan string)}
 	ctx, f.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	f.running.Go(func() { f.accept(ctx) })
 	f.running.Go(func() { f.run(ctx) })
@@ -165,7 +159,7 @@ func (f *forwarder) hasStopped(ctx context.Context, task *serverTask) bool {
 
 // hasLostAgent starts a session without opening it, since only StartSession reports whether the agent is connected.
 func (f *forwarder) hasLostAgent(ctx context.Context, c *channel) bool {
-	s, err := f.account.startSession(ctx, c.task, f.to, portOf(f.listener))
+	s, err := f.account.startSession(ctx, c.task, portOf(f.listener))
 	if err == nil {
 		f.account.terminateSession(ctx, s)
 	}
@@ -191,7 +185,7 @@ func (f *forwarder) choose(ctx context.Context) (*channel, error) {
 	if len(tasks) == 0 {
 		return nil, errors.New("no server runs")
 	}
-	c, skipped, err := f.account.chooseChannel(ctx, tasks, f.to)
+	c, skipped, err := f.account.chooseChannel(ctx, tasks)
 	if err == nil {
 		f.account.reportChoice(c, skipped)
 	}

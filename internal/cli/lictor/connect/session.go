@@ -86,12 +86,9 @@ type session struct {
 	id                string
 }
 
-func (a *account) startSession(ctx context.Context, task *serverTask, to destination, localPort int) (*session, error) {
-	parameters := map[string][]string{"portNumber": {strconv.Itoa(to.port)}, "localPortNumber": {strconv.Itoa(localPort)}}
+func (a *account) startSession(ctx context.Context, task *serverTask, localPort int) (*session, error) {
+	parameters := map[string][]string{"portNumber": {strconv.Itoa(apiPort)}, "localPortNumber": {strconv.Itoa(localPort)}}
 	request := object{"DocumentName": "AWS-StartPortForwardingSession", "Parameters": parameters}
-	if to.host != "" {
-		request["DocumentName"], parameters["host"] = "AWS-StartPortForwardingSessionToRemoteHost", []string{to.host}
-	}
 	for _, c := range task.Containers {
 		if c.Name == "consul" {
 			request["Target"] = "ecs:" + path.Base(task.ClusterArn) + "_" + task.id() + "_" + c.RuntimeID

@@ -6,9 +6,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os/exec"
-	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -34,8 +35,8 @@ type tunnel struct {
 	serverID string
 }
 
-// openTunnel opens a tunnel at o.port, or at a free port if that is 0. The plugin is in its own process group, so ctx has to end
-// with the signals that would end this process.
+// openTunnel opens a tunnel to a server. The plugin is in its own process group, so ctx has to end with the signals that would end
+// this process.
 func (o *options) openTunnel(ctx context.Context, env *command.Env) (*tunnel, error) {
 	if _, err := exec.LookPath(plugin); err != nil {
 		return nil, fmt.Errorf("%s is not in the PATH: install AWS's Session Manager plugin", plugin)
@@ -56,7 +57,11 @@ func (a *account) openTunnel(ctx context.Context, o *options) (*tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := a.forward(ctx, servers, apiPort, o.port)
+	listener, err := o.listen()
+	if err != nil {
+		return nil, err
+	}
+	f, err := a.forward(ctx, servers, listener)
 	if err != nil {
 		return nil, err
 	}
@@ -69,12 +74,30 @@ func (a *account) openTunnel(ctx context.Context, o *options) (*tunnel, error) {
 	return &tunnel{Server: server, forwarder: f, serverID: cmp.Or(o.serverID, people.ServerID(task.ClusterArn, task.family.servers))}, nil
 }
 
-// forwardService opens a second port, to an instance of a service.
-func (t *tunnel) forwardService(ctx context.Context, to destination, localPort int) (*forwarder, error) {
-	known := *t.servers
-	others := slices.DeleteFunc(slices.Clone(known.tasks), func(task *serverTask) bool { return task == t.first.task })
-	known.tasks = append([]*serverTask{t.first.task}, others...) // those before it have just failed
-	return t.account.forward(ctx, &known, to, localPort)
+// listen opens o.port. It opens a free port if that is 0, or if it is in use and not required.
+func (o *options) listen() (net.Listener, error) {
+	if o.port == 0 {
+		return listenLocal(0)
+	}
+	listener, err := listenAlone(o.port)
+	switch {
+	case err == nil:
+		return listener, nil
+	case o.portRequired:
+		return nil, fmt.Errorf("%w; choose another local port with -port", err)
+	}
+	return listenLocal(0)
+}
+
+// listenAlone fails if another program accepts connections at the port. On macOS, listenLocal would succeed beside a listener on all
+// addresses, such as a port that Docker publishes, and take its local clients.
+func listenAlone(port int) (net.Listener, error) {
+	address := localAddress(port)
+	if conn, err := net.DialTimeout("tcp", address, time.Second); err == nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("listen tcp %s: %w", address, syscall.EADDRINUSE)
+	}
+	return listenLocal(port)
 }
 
 // serveUILink returns a link that logs one browser in. The tunnel itself adds no credentials.
