@@ -1,8 +1,9 @@
 // Package tunnel is Session Manager's port forwarding to the tasks of a local AWS, and a stand-in for session-manager-plugin that needs
 // bash and socat. A session forwards one local port to one port, and ends with its plugin or its task.
 //
-// The channel of a session is a pair of Unix sockets, so a client needs no route to the task. Sessions have no idle timeout and
-// cannot be resumed, and there are no shells.
+// The channel of a session is a pair of Unix sockets, so a client needs no route to the task. It has the limits of AWS's plugin and
+// agent: about 1 MB/s, no half-close, and no flow control for single connections. Sessions have no idle timeout and cannot be
+// resumed, and there are no shells.
 package tunnel
 
 import (

@@ -148,8 +148,8 @@ func TestStartSession_Errors(t *testing.T) {
 		{name: "wrong runtime ID", before: func(a *account) { a.target += "1" }, want: "TargetNotConnected"},
 		{name: "lost agent", before: (*account).stopAgent, want: "TargetNotConnected"},
 		{name: "stopped task", before: (*account).stopTask, want: "TargetNotConnected"},
-		{name: "shell", document: "AWS-StartInteractiveCommand", want: "only the documents for port forwarding"},
-		{name: "host for the wrong document", parameters: map[string][]string{"host": {"127.0.0.2"}}, want: "does not accept"},
+		{name: "shell", document: "AWS-StartInteractiveCommand", want: "only the document for forwarding"},
+		{name: "host as a parameter", parameters: map[string][]string{"host": {"127.0.0.2"}}, want: "does not accept"},
 		{name: "two ports", parameters: map[string][]string{"portNumber": {"8500", "8503"}}, want: "does not accept"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -183,22 +183,16 @@ type openTunnel struct {
 	client, server net.Conn
 }
 
-// connect opens a tunnel to port 8500 of the task: at its loopback address, or as a remote host.
-func (a *account) connect(document string) *openTunnel {
-	host := "127.0.0.1"
-	parameters := map[string][]string{"portNumber": {"8500"}}
-	if document == toHost {
-		host = a.task.IPv4
-		parameters["host"] = []string{host}
-	}
+// connect opens a tunnel to port 8500 of the task.
+func (a *account) connect() *openTunnel {
 	var l net.Listener
 	err := a.task.InNetwork(func() (err error) {
-		l, err = net.Listen("tcp", host+":8500")
+		l, err = net.Listen("tcp", "127.0.0.1:8500")
 		return err
 	})
 	a.closeLater(l, err)
 
-	o := &openTunnel{account: a, plugin: a.pluginCommand(document, parameters)}
+	o := &openTunnel{account: a, plugin: a.pluginCommand(toTask, map[string][]string{"portNumber": {"8500"}})}
 	stdout, err := o.plugin.StdoutPipe()
 	a.must(err)
 	a.must(o.plugin.Start())
@@ -224,18 +218,18 @@ func TestPlugin_ForwardsUntilTheEnd(t *testing.T) {
 	defer network.Close()
 
 	for _, c := range []struct {
-		name, document string
-		end            func(*openTunnel)
+		name string
+		end  func(*openTunnel)
 	}{
-		{name: "task stops", document: toTask, end: (*openTunnel).stopTask},
-		{name: "agent stops", document: toTask, end: (*openTunnel).stopAgent},
-		{name: "interrupt", document: toTask, end: func(o *openTunnel) { o.must(o.plugin.Process.Signal(os.Interrupt)) }},
-		{name: "TerminateSession", document: toHost, end: func(o *openTunnel) {
+		{name: "task stops", end: (*openTunnel).stopTask},
+		{name: "agent stops", end: (*openTunnel).stopAgent},
+		{name: "interrupt", end: func(o *openTunnel) { o.must(o.plugin.Process.Signal(os.Interrupt)) }},
+		{name: "TerminateSession", end: func(o *openTunnel) {
 			o.must(o.ssm.JSON(o.Context(), awsapi.SSM+"TerminateSession", object{"SessionId": o.id}, new(any)))
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			o := newAccount(t, setup{network: network}).connect(c.document)
+			o := newAccount(t, setup{network: network}).connect()
 			for from, to := range map[net.Conn]net.Conn{o.client: o.server, o.server: o.client} {
 				_, err := fmt.Fprintln(from, "hello")
 				o.must(err)

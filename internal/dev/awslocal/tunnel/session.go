@@ -52,35 +52,22 @@ func (s *session) run() {
 		s.end()
 	})
 
+	c := newChannel()
 	for {
 		client, err := s.data.Accept()
 		if err != nil {
 			return
 		}
-		running.Go(func() { s.forward(ctx, client) })
+		running.Go(func() { s.forward(ctx, c, client) })
 	}
 }
 
-// forward connects a client with the destination, until either closes its connection or ctx ends.
-func (s *session) forward(ctx context.Context, client net.Conn) {
+// forward connects a client with the destination, until either ends its data or ctx ends.
+func (s *session) forward(ctx context.Context, c *channel, client net.Conn) {
 	server, err := s.task.DialContext(ctx, "tcp", s.addr)
 	if err != nil {
 		_ = client.Close()
 		return
 	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var copying sync.WaitGroup
-	for from, to := range map[net.Conn]net.Conn{client: server, server: client} {
-		copying.Go(func() {
-			_, _ = io.Copy(to, from) // an error ends the connection, as the end of the data does
-			cancel()
-		})
-	}
-
-	<-ctx.Done()
-	_ = client.Close()
-	_ = server.Close()
-	copying.Wait()
+	c.carry(ctx, client, server)
 }
