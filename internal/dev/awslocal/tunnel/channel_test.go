@@ -76,23 +76,3 @@ func TestChannel_StalledReaderBlocksOthers(t *testing.T) {
 		}
 	})
 }
-
-// endedData is a connection whose peer has sent a FIN, and still reads.
-type endedData struct{ net.Conn }
-
-func (endedData) Read([]byte) (int, error) { return 0, io.EOF }
-
-func TestChannel_NoHalfClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client, atPlugin := net.Pipe()
-		server, atAgent := net.Pipe()
-		go newChannel().carry(t.Context(), endedData{atPlugin}, atAgent)
-		if _, err := io.ReadAll(server); err != nil {
-			t.Fatal(err)
-		}
-		sendAndClose(server, 1)
-		if response, err := io.ReadAll(client); len(response) > 0 || err != nil {
-			t.Errorf("after its FIN the client received %q, %v; want only the end", response, err)
-		}
-	})
-}

@@ -247,3 +247,28 @@ func TestPlugin_ForwardsUntilTheEnd(t *testing.T) {
 		})
 	}
 }
+
+func TestPlugin_NoHalfClose(t *testing.T) {
+	tier.In(t, "release:local-aws")
+	installed.Program(t, "socat")
+	network, err := taskrun.NewNetwork()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = network.Close() })
+
+	o := newAccount(t, setup{network: network}).connect()
+	_, err = fmt.Fprint(o.client, "request")
+	o.must(err)
+	o.must(o.client.(*net.TCPConn).CloseWrite())
+	if request, err := io.ReadAll(o.server); string(request) != "request" {
+		t.Fatalf("the server received %q, %v; want the request", request, err)
+	}
+	_, err = fmt.Fprint(o.server, "response")
+	o.must(err)
+	if response, err := io.ReadAll(o.client); len(response) > 0 || err != nil {
+		t.Errorf("after its FIN the client received %q, %v; want only the end", response, err)
+	}
+	o.stopAgent()
+	o.must(o.plugin.Wait())
+}
