@@ -15,33 +15,24 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-const (
-	postgresPort = 5432
-	postgresBin  = "/lib/postgresql/15/bin"
-	// As in the official image, initdb trusts the Unix socket, 127.0.0.1/32 and ::1/128, and a last line requires a password of all others.
-	postgresCommand = `set -e; PATH=/postgres` + postgresBin + `:$PATH; echo right >/tmp/password
-		nobody='setpriv --clear-groups --regid 65534 --reuid 65534'
-		$nobody initdb --no-sync --username postgres --pwfile /tmp/password --auth trust /tmp/db
-		echo 'host all all all scram-sha-256' >>/tmp/db/pg_hba.conf
-		exec $nobody postgres -D /tmp/db -k /tmp -c fsync=off -c 'listen_addresses=*'`
-)
+const postgresPort = 5432
 
 func TestPostgres_SameLoginsAsDirect(t *testing.T) {
 	tier.In(t, "release:libraries")
-	harness.Need(t, "/usr"+postgresBin+"/psql")
+	harness.Need(t, harness.PostgresClient)
 	system := newSystem(t, harness.Config{Files: map[string]string{"/postgres": installed.Tool(t, "postgres")}})
 	together(t, bothProxies, func(p proxy) string { return p.name }, func(t *testing.T, p proxy) {
 		name, client := "db-"+p.name, "web-"+p.name
 		sources := []*api.SourceIntention{{Name: client, Action: api.IntentionActionAllow}}
 		system.Write(t, &api.ServiceIntentionsConfigEntry{Kind: api.ServiceIntentions, Name: name, Sources: sources})
-		spec := harness.ServiceSpec{Name: name, Port: postgresPort, Command: postgresCommand, Flags: p.flags()}
+		spec := harness.ServiceSpec{Name: name, Port: postgresPort, Command: harness.PostgresCommand, Flags: p.flags()}
 		db := system.Run(t, system.Register(t, spec))
 		caller := system.Run(t, system.Register(t, idleCaller(client, p, name)))
 		caller.AwaitStarted(t, harness.AppContainer)
 
 		logIn := func(host string, port int, password string) string {
 			login := fmt.Sprintf("host=%s port=%d user=postgres password=%s sslmode=disable", host, port, password)
-			out, _ := caller.Exec(t.Context(), harness.AppContainer, "/usr"+postgresBin+"/psql", login, "-wAtc", "select current_user")
+			out, _ := caller.Exec(t.Context(), harness.AppContainer, harness.PostgresClient, login, "-wAtc", "select current_user")
 			if _, reason, failed := strings.Cut(out, "FATAL:"); failed { // the text before it has the address
 				out = reason
 			}

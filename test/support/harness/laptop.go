@@ -12,13 +12,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/dev/awslocal/tunnel"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/workload"
 )
 
 // Laptop is the machine of a person outside the VPC. It reaches the API of AWS, but has no route to a task and no private DNS.
@@ -57,7 +61,8 @@ func (s *System) startLaptops(t testing.TB) {
 	}
 }
 
-// Laptop returns the laptop of the "viewer", "operator" or "admin", whose name is ROLE@example.com. It panics for another role.
+// Laptop returns the laptop of the "viewer", "operator", "admin" or "developer", whose name is ROLE@example.com. It panics for
+// another role.
 func (s *System) Laptop(role string) *Laptop {
 	l := s.laptops[role]
 	if l == nil {
@@ -68,14 +73,42 @@ func (s *System) Laptop(role string) *Laptop {
 
 // Run runs a script with bash -e inside lictor connect, which needs socat. The system's programs come first in the PATH.
 func (l *Laptop) Run(script string) Result {
-	return l.run("lictor", "connect", "-cluster", controlplane.Cluster, "bash", "-ec", script)
+	return l.run(l.t.Context(), "lictor", "connect", "-cluster", controlplane.Cluster, "bash", "-ec", script)
 }
 
 // RunLocal is Run without the tunnel.
-func (l *Laptop) RunLocal(script string) Result { return l.run("bash", "-ec", script) }
+func (l *Laptop) RunLocal(script string) Result { return l.run(l.t.Context(), "bash", "-ec", script) }
 
-func (l *Laptop) run(args ...string) Result {
-	ctx, cancel := context.WithTimeout(l.t.Context(), l.Timeout)
+// Start is RunLocal in the background. The script has to run until the test ends, which kills it. Its standard output and error are
+// in the returned file.
+func (l *Laptop) Start(t testing.TB, script string) (output string) {
+	t.Helper()
+	output = filepath.Join(t.TempDir(), "output")
+	Must(t, os.WriteFile(output, nil, 0o600))
+
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		result := l.run(t.Context(), "bash", "-ec", "exec >>"+shellquote.Command(output)+" 2>&1\n"+script)
+		if t.Context().Err() == nil {
+			text, _ := os.ReadFile(output) // it only explains the failure
+			t.Errorf("%s has ended with %v%s", script, result, text)
+		}
+	})
+	return output
+}
+
+// FollowCalls adds the records in an output of Laptop.Start to System.Calls, as those of a caller.
+func (s *System) FollowCalls(caller, output string) { s.follow(&callLog{caller: caller, file: output}) }
+
+// CallCommand returns the shell command of a client that makes calls until it is killed, and prints its records.
+func (s *System) CallCommand(t testing.TB, loads ...workload.Load) string {
+	t.Helper()
+	return shellquote.Command(programs.Path(appPackage), "call", s.encodeLoads(t, loads))
+}
+
+func (l *Laptop) run(ctx context.Context, args ...string) Result {
+	ctx, cancel := context.WithTimeout(ctx, l.Timeout)
 	defer cancel()
 	env, err := l.environment(ctx)
 	if err != nil {

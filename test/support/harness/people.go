@@ -23,7 +23,11 @@ import (
 )
 
 // iamRoles has the names of people's IAM roles, by their role in the mesh. The module admits the Administrator, who has applied it.
-var iamRoles = map[string]string{"viewer": "Viewer", "operator": "Operator", "admin": "Administrator"}
+// The developer has no role in the mesh, and can log in only with Config.CallAs.
+var iamRoles = map[string]string{"viewer": "Viewer", "operator": "Operator", "admin": "Administrator", "developer": "Developer"}
+
+// RoleARN returns the IAM role of a person, whom it names as System.Laptop does.
+func RoleARN(role string) string { return rolePrefix + iamRoles[role] }
 
 // Actions on all resources. Those of the commands are the ones that docs/reference/iam-permissions.md names.
 var (
@@ -90,38 +94,50 @@ func (s *System) createPeople(t testing.TB) {
 	}
 }
 
-func admitPeople(access *ecsserver.Access) {
-	access.Viewers = []string{rolePrefix + iamRoles["viewer"]}
-	access.Operators = []string{rolePrefix + iamRoles["operator"]}
+func (s *System) admitPeople(access *ecsserver.Access) {
+	access.Viewers = []string{RoleARN("viewer")}
+	access.Operators = []string{RoleARN("operator")}
+	if s.config.CallAs != "" {
+		access.CallAs = map[string][]string{RoleARN("developer"): {s.config.CallAs}}
+	}
 }
 
 // assumeRole returns new AWS credentials of a person.
 func (s *System) assumeRole(ctx context.Context, role, person string) (aws.Credentials, error) {
 	setName := func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = person }
-	return stscreds.NewAssumeRoleProvider(sts.NewFromConfig(s.VPC.Operator), rolePrefix+iamRoles[role], setName).Retrieve(ctx)
+	return stscreds.NewAssumeRoleProvider(sts.NewFromConfig(s.VPC.Operator), RoleARN(role), setName).Retrieve(ctx)
 }
 
 // LogInAsAdmin returns a client for the test itself. The management token would raise an alarm.
 func (s *System) LogInAsAdmin(ctx context.Context) (*api.Client, error) {
-	keys, err := s.assumeRole(ctx, "admin", "harness")
+	secret, err := s.LogIn(ctx, "admin", "harness")
 	if err != nil {
 		return nil, err
+	}
+	return s.Plane.ClientWithToken(nil, secret)
+}
+
+// LogIn returns the secret of a new token for a person with a role of System.Laptop.
+func (s *System) LogIn(ctx context.Context, role, person string) (string, error) {
+	keys, err := s.assumeRole(ctx, role, person)
+	if err != nil {
+		return "", err
 	}
 	bearer, err := awsiam.NewBearerToken(ctx, awsiam.BearerInput{
 		Region: controlplane.Region, ServerIDHeaderValue: people.ServerID(controlplane.ClusterARN, planeName) + people.HeaderSuffix,
 		AccessKeyID: keys.AccessKeyID, SecretAccessKey: logging.Secret(keys.SecretAccessKey), SessionToken: logging.Secret(keys.SessionToken),
 	})
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 
 	anonymous, err := s.Plane.ClientWithToken(nil, "")
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	token, _, err := anonymous.ACL().Login(&api.ACLLoginParams{AuthMethod: people.Method, BearerToken: bearer.Reveal()}, nil)
 	if err != nil {
-		return nil, fmt.Errorf("log in: %w", err)
+		return "", fmt.Errorf("log in: %w", err)
 	}
-	return s.Plane.ClientWithToken(nil, token.SecretID)
+	return token.SecretID, nil
 }

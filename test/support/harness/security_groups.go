@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/ecs"
+
 	"github.com/lictor/lictor/internal/dev/awslocal/securitygroup"
 	"github.com/lictor/lictor/test/support/controlplane"
 )
@@ -62,6 +64,17 @@ func (v *Service) ClosePort() { v.system.VPC.Revoke(v.portRule(v.Spec().Port)) }
 
 // OpenPort undoes ClosePort.
 func (v *Service) OpenPort() { v.system.VPC.Authorize(v.portRule(v.Spec().Port)) }
+
+// RelayRule returns the module's rule that admits the servers at the tasks' sidecars. It needs Config.SecurityGroups.
+func (s *System) RelayRule(t testing.TB) controlplane.Rule {
+	t.Helper()
+	out, err := s.ECS.DescribeServices(t.Context(), &ecs.DescribeServicesInput{
+		Cluster: new(controlplane.Cluster), Services: []string{planeName},
+	})
+	Must(t, err)
+	servers := out.Services[0].NetworkConfiguration.AwsvpcConfiguration.SecurityGroups[0]
+	return controlplane.Rule{Group: s.MeshGroup, Protocol: "tcp", FromPort: 20000, ToPort: 20000, PeerGroup: servers}
+}
 
 func (v *Service) portRule(port int) controlplane.Rule {
 	vpc := netip.MustParsePrefix(v.system.VPC.Network.Addr() + "/16").Masked()

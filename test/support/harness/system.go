@@ -44,6 +44,8 @@ type Config struct {
 	OtherCluster string
 	// ExtraConfig is extra_config of that module.
 	ExtraConfig map[string]any
+	// CallAs is the name that call_as of that module gives to the person "developer".
+	CallAs string
 	// SecurityGroups gives the servers and the tasks with a sidecar the groups of the module, and each service one of its own.
 	SecurityGroups bool
 }
@@ -109,7 +111,7 @@ func New(t testing.TB, c Config) *System {
 func (s *System) startPlane(t testing.TB) {
 	t.Helper()
 	s.Plane = s.VPC.NewService(planeName)
-	s.Plane.ChangeAccess(admitPeople)
+	s.Plane.ChangeAccess(s.admitPeople)
 	if s.config.SecurityGroups {
 		s.MeshGroup = s.Plane.CreateGroups()
 	}
