@@ -240,6 +240,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			CallCollector: s.mesh.calls.Collector,
 		},
 	}
+	s.openRelay(&all.Relay, backend)
 	all.Attention.IAMFallback = entities.LastFallback
 	s.leader.LoginChecks = (&loginapi.LoginChecks{Logins: logged, Streams: s.mesh.proxies.AllStreams, Log: entities.Log}).Run
 	s.leader.Revocations = all.Revocations.Run

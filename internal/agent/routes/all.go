@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/api/v1/queryapi"
+	"github.com/lictor/lictor/internal/api/v1/relayapi"
 	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/api/v1/revocationapi"
 	"github.com/lictor/lictor/internal/api/v1/silenceapi"
@@ -51,6 +52,7 @@ type All struct {
 
 	Revocations revocationapi.API
 	Deployments deploymentapi.API
+	Relay       relayapi.API
 
 	changes       servicehistory.History
 	loadBalancers loadbalancer.Targets
@@ -104,9 +106,9 @@ func (a *All) Subjects() []httpserver.Subject {
 		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(), a.Revocations.Subject(),
 		(&controllerapi.API{
 			Backend: a.Backend, Namespaces: a.Access.Namespaces, Roles: a.Access.Roles, Deployments: &a.Deployments,
-			LoadBalancers: &a.loadBalancers, Owners: owners, Services: &a.Attention,
+			LoadBalancers: &a.loadBalancers, Owners: owners, Sidecars: &a.Relay.Sidecars, Services: &a.Attention,
 		}).Subject(),
 		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(), a.Review.Subject(), a.Revocations.PeopleSubject(),
-		a.Deployments.Subject(), (&silenceapi.API{Backend: a.Backend}).Subject(),
+		a.Deployments.Subject(), (&silenceapi.API{Backend: a.Backend}).Subject(), a.Relay.Subject(),
 	}
 }

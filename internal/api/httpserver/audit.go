@@ -1,8 +1,11 @@
 package httpserver
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/json"
+	"errors"
+	"net"
 	"net/http"
 	"net/url"
 	"path"
@@ -222,6 +225,18 @@ func (w *auditWriter) FlushError() error {
 
 // Flush implements http.Flusher.
 func (w *auditWriter) Flush() { _ = w.FlushError() }
+
+// Hijack is called by http.ResponseController. It fails if the response is withheld.
+func (w *auditWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	w.start()
+	w.flush()
+	if w.replaced {
+		return nil, nil, errWithheld
+	}
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}
+
+var errWithheld = errors.New("the audit log cannot be written")
 
 func (w *auditWriter) start() {
 	if w.status == 0 {

@@ -97,6 +97,11 @@ func Delete(path string, served Target, permission, operation string, handle Han
 	return newRoute(http.MethodDelete, path, served, permission, operation, handle, opts)
 }
 
+// Connect returns a CONNECT route, whose handler responds with Tunnel.
+func Connect(path string, served Target, permission, operation string, handle Handler, opts ...options) Route {
+	return newRoute(http.MethodConnect, path, served, permission, operation, handle, opts)
+}
+
 func newRoute(method, path string, served Target, permission, operation string, handle Handler, opts []options) Route {
 	r := Route{Method: method, Path: path, Target: served, Permission: permission, Operation: operation, handle: handle}
 	for _, o := range opts {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -80,6 +81,9 @@ func resolvedGrants(sources []source) ([]ResolvedGrant, error) {
 		p, err := s.policy()
 		if err != nil {
 			return nil, fmt.Errorf("%s: %v", s.name, err)
+		}
+		if _, isName := people.CallNameOf(p.Name); isName && p.Rules == people.Rules(p.Name) {
+			continue // only servers relay, and a client agent of 0.7.0 would reject the whole token for this rule
 		}
 		grants = append(grants, ResolvedGrant{PolicyID: p.ID, Rules: p.Rules, Scope: s.scope})
 	}

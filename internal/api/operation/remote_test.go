@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -121,4 +122,19 @@ func TestDescribe_Tokens(t *testing.T) {
 
 func newEmptyResolver() *operation.Resolver {
 	return &operation.Resolver{Store: state.New(), Enabled: true}
+}
+
+// Client agents of 0.7.0 cannot parse the rule caller, and would deny everything to a person who has a name.
+func TestDescribe_OmitsNamesOfCallAs(t *testing.T) {
+	w := apitest.NewWorld(t)
+	name := people.CallName{Scope: tenancy.Default, Name: "developers"}.Role()
+	var links []acl.Link
+	for _, role := range []string{people.Viewer, name} {
+		links = append(links, acl.Link{ID: w.Policy(tenancy.Default, role, people.Rules(role)).ID})
+	}
+	token := w.Token(tenancy.Default, acl.Token{Policies: links})
+	answer := apitest.Must(w.Resolver.Describe(apitest.Ctx, operation.ResolveRequest{Secret: token.SecretID}))(t)
+	if len(answer.Grants) != 1 || answer.Grants[0].Rules != people.Rules(people.Viewer) {
+		t.Errorf("Describe() has the grants %+v, want only those of a viewer", answer.Grants)
+	}
 }

@@ -23,8 +23,17 @@ func RequireRegistration(caller acl.Caller, scope tenancy.Scope, s *catalog.Serv
 	return requireKind(caller, scope, s.Kind)
 }
 
-// RequireProxy returns errs.Denied unless caller may run the registered sidecar or gateway s, and so get its configuration.
+// IsPersonProxy reports whether s is a proxy without a registration, whose name caller may call as. See decision 161.
+func IsPersonProxy(caller acl.Caller, s *catalog.Service) bool {
+	return s != nil && s.ID == "" && s.Kind == catalog.KindConnectProxy && caller.Token != nil &&
+		caller.Allowed(s.Scope, acl.CallerWrite, s.Identity())
+}
+
+// RequireProxy returns errs.Denied unless caller may run the sidecar or gateway s, and so get its configuration.
 func RequireProxy(caller acl.Caller, s *catalog.Service) error {
+	if IsPersonProxy(caller, s) {
+		return nil
+	}
 	if err := caller.Require(s.Scope, acl.ServiceWrite, s.Identity()); err != nil {
 		return err
 	}

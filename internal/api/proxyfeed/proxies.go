@@ -85,7 +85,7 @@ func (e *Proxies) Follow(ctx context.Context, p proxycfg.Proxy, authorize func(c
 	f := e.newFeed(caller, e.registered(p))
 	defer f.Close()
 	f.authorize, f.acks, f.node = authorize, p.Acks, cmp.Or(p.Node, e.Node)
-	if !p.WithoutLeaf {
+	if !p.WithoutLeaf && !operation.IsPersonProxy(caller, p.Service) { // nothing may wait for a laptop
 		e.feeds.Store(f, nil)
 	}
 	for {

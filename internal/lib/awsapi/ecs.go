@@ -48,6 +48,7 @@ type Container struct {
 	ExitCode                                      *int
 
 	NetworkInterfaces []struct{ PrivateIPv4Address, IPv6Address string } `json:",omitempty"` // the same in all containers of a task
+	NetworkBindings   []struct{ ContainerPort, HostPort uint16 }         `json:",omitempty"`
 }
 
 // Attachment returns a detail of the task's network interface, such as privateIPv4Address; "" for none.

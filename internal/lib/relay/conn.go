@@ -46,6 +46,15 @@ func (c *Conn) LimitUnsent() {
 	_ = c.socket.raw.Control(limitUnsent) // fails if the connection is closed
 }
 
+// LimitQueues is LimitUnsent, and also limits what the kernel receives ahead of the reader, which would grow to megabytes.
+func (c *Conn) LimitQueues() {
+	const received = 64 << 10
+	c.LimitUnsent()
+	if tcp, ok := c.Raw().(*net.TCPConn); ok {
+		_ = tcp.SetReadBuffer(received) // fails if the connection is closed
+	}
+}
+
 // markComplete undoes ResetAtExit.
 func (c *Conn) markComplete() {
 	c.mu.Lock()

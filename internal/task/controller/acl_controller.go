@@ -246,6 +246,7 @@ func (c *controller) round(ctx context.Context) (err error) {
 	}
 	if c.tasks != nil {
 		err = errors.Join(err, c.reconcile(ctx))
+		c.reportSidecars(ctx)
 		c.report(ctx, err)
 	}
 	if err != nil && ctx.Err() == nil {

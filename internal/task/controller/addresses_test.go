@@ -18,7 +18,10 @@ import (
 )
 
 // stoppedJob is an addressLister with one task.
-type stoppedJob struct{ reads int }
+type stoppedJob struct {
+	addressLister
+	reads int
+}
 
 func (j *stoppedJob) addresses(context.Context) ([]taskowner.Task, error) {
 	j.reads++

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"net/netip"
 	"regexp"
 	"slices"
 	"time"
@@ -37,6 +38,7 @@ type ecsAPI struct {
 
 	stoppedTasks map[string]*awsapi.Task   // by ID; see crashLoops
 	addressByID  map[string]taskowner.Task // of running tasks
+	sidecarByID  map[string]netip.AddrPort // of registered tasks; invalid for one without a sidecar
 }
 
 func newECSAPI(ctx context.Context, region, cluster string) (*ecsAPI, error) {

@@ -1,6 +1,7 @@
 package caapi
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -91,8 +92,20 @@ type LeafRead struct {
 }
 
 // Authorize returns an error unless caller may have the leaf: for a service it needs service:write, for mesh gateways
-// mesh:write.
-func (q *LeafRead) Authorize(caller acl.Caller) error { return requireLeaf(caller, q.Scope, q.Service) }
+// mesh:write. caller:write suffices only for the client's own key, since an agent shares the others among tokens.
+func (q *LeafRead) Authorize(caller acl.Caller) error {
+	if q.CSR != "" && callsAs(caller, q.Scope, q.Service) {
+		return nil
+	}
+	return requireLeaf(caller, q.Scope, q.Service)
+}
+
+// callerLeafTTL limits the leaf of a token with caller:write. Revoking a person does not revoke it.
+const callerLeafTTL = time.Hour
+
+func callsAs(caller acl.Caller, s tenancy.Scope, service string) bool {
+	return service != "" && caller.Token != nil && caller.Allowed(s, acl.CallerWrite, service)
+}
 
 func requireLeaf(caller acl.Caller, s tenancy.Scope, service string) error {
 	if service == "" {
@@ -102,7 +115,7 @@ func requireLeaf(caller acl.Caller, s tenancy.Scope, service string) error {
 }
 
 // Sign signs a leaf certificate for the service in the request, or in the CSR's only URI. The service has to be in this
-// cluster and datacenter. Sign needs service:write on the service, or mesh:write for mesh gateways. The leaf has only verified names. Sign returns
+// cluster and datacenter. Sign needs service:write or caller:write on the service, or mesh:write for mesh gateways. The leaf has only verified names. Sign returns
 // errs.Throttled above the configured rate, and errs.Unavailable before the mesh CA has a root or if this server cannot
 // catch up with the leader: a leaf outlives the token, so the server has to know of deleted tokens before it signs.
 func (e *Leafs) Sign(ctx context.Context, caller acl.Caller, req LeafRequest) (*LeafAnswer, error) {
@@ -156,8 +169,11 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 	if caller, err = e.Resolver.Refresh(tx, nil, caller); err != nil {
 		return p, err
 	}
-	if err := requireLeaf(caller, csr.ID.Scope, csr.ID.Service); err != nil {
-		return p, err
+	onlyCalls := callsAs(caller, csr.ID.Scope, csr.ID.Service)
+	if !onlyCalls {
+		if err := requireLeaf(caller, csr.ID.Scope, csr.ID.Service); err != nil {
+			return p, err
+		}
 	}
 	if err := denySidecarName(tx, caller, csr.ID); err != nil {
 		return p, err
@@ -168,6 +184,9 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 	if p.signer, p.config, err = e.Signers.Signer(tx); err != nil {
 		return p, err
 	}
+	if onlyCalls {
+		p.signer.TTL = min(cmp.Or(p.signer.TTL, callerLeafTTL), callerLeafTTL)
+	}
 	p.index = tx.LastIndex(state.TableCARoots)
 	p.mark.Task = ca.TaskKey(caller.Token.Task())
 	if p.mark.Generation, err = tx.LeafGeneration(); err != nil {
@@ -177,7 +196,7 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 	if err != nil {
 		return p, err
 	}
-	if door != nil {
+	if door != nil && (!onlyCalls || caller.Allowed(csr.ID.Scope, acl.ServiceWrite, csr.ID.Service)) {
 		p.hosts = door.IngressGateway.CertificateHosts(csr.ID.Scope, csr.ID.Datacenter)
 	}
 	return p, e.checkID(tx, csr.ID, p.signer.Root)

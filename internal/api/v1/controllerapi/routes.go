@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
+	"github.com/lictor/lictor/internal/mesh/taskaddress"
 	"github.com/lictor/lictor/internal/mesh/taskowner"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
@@ -35,6 +36,7 @@ type API struct {
 
 	LoadBalancers *loadbalancer.Targets
 	Owners        *taskowner.Owners
+	Sidecars      *taskaddress.Table
 
 	creating sync.Mutex // held from counting namespaces until one is created
 }
@@ -80,6 +82,8 @@ func (a *API) Subject() httpserver.Subject {
 			a.services, httpserver.NoNamespace|httpserver.EntryBody|httpserver.NoWait),
 		httpserver.Put("/v1/controller/addresses/{cluster...}", httpserver.OnLeader, write, "controller.addresses.report",
 			a.addresses, httpserver.NoNamespace|httpserver.EntryBody|httpserver.NoWait),
+		httpserver.Put("/v1/controller/sidecars/{cluster...}", httpserver.OnLeader, write, "controller.sidecars.report",
+			a.sidecars, httpserver.NoNamespace|httpserver.EntryBody|httpserver.NoWait),
 	}}
 }
 

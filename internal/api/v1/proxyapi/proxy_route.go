@@ -2,10 +2,10 @@ package proxyapi
 
 import (
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/limit"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -33,7 +33,7 @@ func (a *API) agentProxy(r *httpserver.Request) (any, error) {
 	go func() {
 		defer close(ended)
 		followErr = a.Agent.Follow(ctx, proxy, func(s catalog.Service) error {
-			if err := r.Caller.Require(s.Scope, acl.ServiceWrite, s.Identity()); err != nil {
+			if err := operation.RequireProxy(r.Caller, &s); err != nil {
 				return err
 			}
 			a.acceptAcks(r, &s, proxy.Acks)

@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/mesh/taskaddress"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+// reportSidecars tells the servers where ECS has the registered tasks. It sends in every round, since a new leader has no report.
+func (c *controller) reportSidecars(ctx context.Context) {
+	registered := c.registered.Load()
+	if c.addresses == nil || registered == nil || c.noReports {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, reportInterval)
+	defer cancel()
+	tasks, err := c.addresses.sidecars(bounded, *registered)
+	if sendErr := c.put(bounded, "sidecars", taskaddress.Report{Tasks: tasks}, nil); !aclsetup.IsMissing(sendErr) { // 0.7.0 lacks the route
+		err = cmp.Or(err, sendErr)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.Log.Warn("failed to report the addresses of sidecars, so people may not reach them with lictor run", logging.Err, err)
+	}
+}
+
+// sidecars returns the addresses of the tasks in ids that have a sidecar, after an error those that it knows. It describes a task
+// only until that has its address, which never changes.
+func (e *ecsAPI) sidecars(ctx context.Context, ids []string) (map[string]netip.AddrPort, error) {
+	known := map[string]netip.AddrPort{}
+	var unknown []string
+	for _, id := range ids {
+		if address, found := e.sidecarByID[id]; found {
+			known[id] = address
+		} else if taskID.MatchString(id) {
+			unknown = append(unknown, id)
+		}
+	}
+	described, _, err := e.aws.DescribeTasks(ctx, e.cluster, unknown, "TAGS")
+	if err != nil {
+		err = fmt.Errorf("describe the tasks: %w", err)
+	}
+	for _, t := range described {
+		if address := sidecarOf(t); address.IsValid() || t.LastStatus == taskmeta.Running {
+			known[taskmeta.ResourceName(t.TaskARN)] = address
+		}
+	}
+	e.sidecarByID = known
+
+	valid := map[string]netip.AddrPort{}
+	for id, address := range known {
+		if address.IsValid() && len(valid) < taskaddress.MaxTasks {
+			valid[id] = address
+		}
+	}
+	return valid, err
+}
+
+// sidecarOf returns an invalid address for a task without a sidecar, or without its own network interface.
+func sidecarOf(t *awsapi.Task) netip.AddrPort {
+	addr, err := netip.ParseAddr(cmp.Or(t.Attachment("privateIPv4Address"), t.Attachment("ipv6Address")))
+	if err != nil || !hasSidecar(t) {
+		return netip.AddrPort{}
+	}
+	for _, container := range t.Containers {
+		for _, binding := range container.NetworkBindings {
+			if binding.ContainerPort == taskaddress.Port {
+				return netip.AddrPortFrom(addr, binding.HostPort)
+			}
+		}
+	}
+	return netip.AddrPortFrom(addr, taskaddress.Port)
+}
