@@ -93,6 +93,9 @@ func (c *Conn) TenancyPartition(fs *flag.FlagSet) {
 	command.Share(fs, "partition")
 }
 
+// SetServerName sets what -tls-server-name does, for a command that registers that flag itself.
+func (c *Conn) SetServerName(name string) { c.name = name }
+
 // Open returns an API client. It does not connect yet.
 func (c *Conn) Open(env *command.Env) (*api.Client, error) {
 	config, err := c.Config(env)

@@ -264,8 +264,7 @@ func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSock
 		}
 		return reuse.NewConn(conn), nil
 	}
-	tcp := net.Dialer{Control: socket.Set, KeepAlive: -1} // peers.Watch sets the keepalive
-	raw, err := tcp.DialContext(ctx, "tcp", c.Address)
+	raw, err := d.open(ctx, c, socket)
 	if err != nil {
 		return nil, err
 	}
@@ -280,4 +279,12 @@ func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSock
 		d.proxy.links.Adopt(conn, c.linkKey(), unchanged)
 	}
 	return conn, nil
+}
+
+func (d *dialer) open(ctx context.Context, c candidate, socket *sockets.DialSocket) (net.Conn, error) {
+	if dial := d.proxy.cfg.Dial; dial != nil {
+		return dial(ctx, c.to.service, c.Address)
+	}
+	tcp := net.Dialer{Control: socket.Set, KeepAlive: -1} // peers.Watch sets the keepalive
+	return tcp.DialContext(ctx, "tcp", c.Address)
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/requeststats"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // PublicListener is the name of the listener for connections to the local service.
@@ -45,6 +47,8 @@ type Config struct {
 	Log      *slog.Logger
 	Now      func() time.Time // nil means time.Now
 	Seed     func() uint64    // of each balancer; nil means a random one, so that callers differ in their choices
+	// Dial, if set, opens the connections to the instances of upstreams. It returns a *net.TCPConn or a *net.UnixConn.
+	Dial func(ctx context.Context, service ca.ServiceID, address string) (net.Conn, error)
 	// Listening, if set, is called with the name and address of each started listener. The name is PublicListener or an
 	// upstream's name.
 	Listening func(what, address string)

@@ -1,4 +1,4 @@
-// Package run is lictor run, with which a machine or a CI job calls services as a service of its own.
+// Package run is lictor run, with which a person, a machine or a CI job calls services as a service of its own.
 package run
 
 import (
@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/procgroup"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -30,14 +31,19 @@ type options struct {
 	upstreams command.ListFlag
 	timeout   time.Duration
 	logLevel  string
+	relay     bool
 
 	file     string
 	settings settings // those of the flags
 	aws      awscreds.Options
 }
 
-const details = `Flags override the file, and the file overrides the variables. The command never uses CONSUL_HTTP_TOKEN or
-the token of lictor login, and PROGRAM does not get the role's token.
+const details = `Inside lictor connect, or with -relay, the command uses your own login, which needs the name of -service in
+call_as. The servers then relay the calls, and TLS stays between this machine and the tasks.
+
+Otherwise it logs in with the machine's IAM role, and logs out at the end. The machine has to reach the
+servers, and port 20000 of the tasks. Flags override the file, and the file overrides the variables. The
+command then uses no other token, and PROGRAM does not get the role's.
 
 PROGRAM starts once each upstream has an intention that allows the call, and a healthy instance that this
 machine reaches. It gets the standard streams, and SIGTERM, SIGINT, SIGHUP and SIGQUIT. The exit code is that
@@ -51,10 +57,10 @@ func Command() *command.Command {
 	return &command.Command{
 		Name:  "run",
 		Args:  "[--] [PROGRAM [ARGUMENT...]]",
-		Short: "Call services from a CI job or an EC2 instance",
-		Long: `It logs in with the machine's IAM role, opens a local port for each upstream, runs PROGRAM, and logs out.
-Without PROGRAM it runs until SIGTERM. The machine has to reach the servers, and port 20000 of the tasks.`,
-		Usual:   []string{"service", "upstream", "config", "timeout", "profile"},
+		Short: "Call services from your laptop, a CI job or an EC2 instance",
+		Long: `It opens a local port for each upstream, and runs PROGRAM. Without PROGRAM it runs until Ctrl-C or SIGTERM.
+On a laptop, run it inside lictor connect. Elsewhere it logs in with the machine's IAM role.`,
+		Usual:   []string{"service", "upstream", "relay", "config", "timeout", "profile"},
 		Details: details,
 		Flags:   o.register,
 		Run:     o.run,
@@ -62,9 +68,11 @@ Without PROGRAM it runs until SIGTERM. The machine has to reach the servers, and
 }
 
 func (o *options) register(fs *flag.FlagSet) {
-	fs.StringVar(&o.service, "service", "", "Call as the service with this `name`. The IAM role must be allowed to be that service")
+	fs.StringVar(&o.service, "service", "",
+		"Call as the service with this `name`. Your IAM role needs it in call_as, and that of a machine in roles")
 	fs.Var(&o.upstreams, "upstream",
 		"Open a local port for a service in the same namespace, as `name:[ip:]port`. The default ip is 127.0.0.1. Can be repeated")
+	fs.BoolVar(&o.relay, "relay", false, "Call through the servers with the token of lictor login, as inside lictor connect")
 	fs.StringVar(&o.file, "config", "",
 		"Find the servers in this `file` of lictor task-definition -config (default: "+defaultFile+", unless an address is set)")
 	fs.DurationVar(&o.timeout, "timeout", 30*time.Second, "Wait this `duration` for the servers and the upstreams")
@@ -125,7 +133,7 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 	untilSignal, stop := procgroup.Context(ctx)
 	defer stop()
 
-	s := &session{service: o.service, upstreams: upstreams, log: log}
+	s := &session{caller: configentry.Service{Name: o.service}, upstreams: upstreams, log: log}
 	defer s.close(ctx)
 	err = o.start(untilSignal, env, s, len(args) > 0)
 	interrupted := untilSignal.Err() != nil && ctx.Err() == nil
@@ -137,27 +145,21 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 	case err != nil:
 		return err
 	case len(args) > 0:
+		go s.logDenial(untilSignal)
 		return runProgram(ctx, env, args, signals)
 	}
-	return o.serve(untilSignal, env)
+	return o.serve(untilSignal, env, s)
 }
 
 // start logs in, starts the proxy and waits for the upstreams. Without a program, one that does not work must not close the others.
 func (o *options) start(ctx context.Context, env *command.Env, s *session, hasProgram bool) error {
-	servers, err := o.findServers(env)
+	logIn, err := o.prepareLogin(ctx, env, s)
 	if err != nil {
 		return err
 	}
-	noteIgnoredToken(env, s.log)
-	o.aws.Region = cmp.Or(o.aws.Region, servers.Region)
-	credentials, err := o.aws.Load(ctx, env)
-	if err != nil {
-		return err
-	}
-
 	waitCtx, cancel := context.WithTimeout(ctx, o.timeout) // it begins after the prompt for an MFA code
 	defer cancel()
-	if err := s.logIn(waitCtx, servers, credentials); err != nil {
+	if err := logIn(waitCtx); err != nil {
 		return err
 	}
 	if err := s.startProxy(waitCtx); err != nil {
@@ -167,6 +169,8 @@ func (o *options) start(ctx context.Context, env *command.Env, s *session, hasPr
 	switch {
 	case err == nil || ctx.Err() != nil:
 		return err
+	case hasProgram && isRefused(err):
+		return fmt.Errorf("the program was not started: %w", err)
 	case hasProgram:
 		return fmt.Errorf("the program was not started, since calls would still fail after %v: %w", o.timeout, err)
 	}
@@ -174,14 +178,43 @@ func (o *options) start(ctx context.Context, env *command.Env, s *session, hasPr
 	return nil
 }
 
-// serve reports that the ports are open, and waits for the end of ctx.
-func (o *options) serve(ctx context.Context, env *command.Env) error {
+// prepareLogin reads the settings and the credentials, and returns the part of the login that waits for the servers.
+func (o *options) prepareLogin(ctx context.Context, env *command.Env, s *session) (logIn func(context.Context) error, err error) {
+	if o.relays(env) {
+		if s.person, err = o.findPerson(env); err != nil {
+			return nil, err
+		}
+		s.caller = s.person.caller
+		return func(context.Context) error { return nil }, nil
+	}
+
+	servers, err := o.findServers(env)
+	if err != nil {
+		return nil, err
+	}
+	noteIgnoredToken(env, s.log)
+	o.aws.Region = cmp.Or(o.aws.Region, servers.Region)
+	credentials, err := o.aws.Load(ctx, env)
+	s.machine = &machine{log: s.log}
+	return func(ctx context.Context) error {
+		err := s.machine.logIn(ctx, servers, credentials)
+		s.caller.Scope = s.machine.scope
+		return err
+	}, err
+}
+
+// serve reports that the ports are open, and waits for the end of ctx or of a person's login.
+func (o *options) serve(ctx context.Context, env *command.Env, s *session) error {
 	command.Fprintf(env.Err, "Forwarding calls as %s until SIGTERM.\n", o.service)
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 		return fmt.Errorf("failed to notify systemd: %w", err)
 	}
-	<-ctx.Done()
-	return nil
+	select {
+	case err := <-s.denied:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
 }
 
 func noteIgnoredToken(env *command.Env, log *slog.Logger) {

@@ -47,10 +47,10 @@ func await(ctx context.Context, log *slog.Logger, isFinal func(error) bool, try 
 	}
 }
 
-// awaitUpstreams waits until calls to each upstream can work. No error is final, since a deployment may be under way.
+// awaitUpstreams waits until calls to each upstream can work. Only a server's refusal is final, since a deployment may be under way.
 func (s *session) awaitUpstreams(ctx context.Context) error {
 	for _, u := range s.upstreams {
-		err := await(ctx, s.log, func(error) bool { return false }, func() error { return s.checkUpstream(ctx, u) })
+		err := await(ctx, s.log, isRefused, func() error { return s.checkUpstream(ctx, u) })
 		if err != nil {
 			return err
 		}
@@ -58,14 +58,28 @@ func (s *session) awaitUpstreams(ctx context.Context) error {
 	return nil
 }
 
+// isRefused reports whether a server has denied a relayed connection.
+func isRefused(err error) bool {
+	refused, _ := errors.AsType[refusal](err)
+	return refused.status == http.StatusForbidden
+}
+
 func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) error {
 	err := builtinproxy.CheckUpstream(ctx, s.proxy, u, func(to ca.ServiceID) error {
+		if s.person != nil { // the server checks it for each connection
+			return nil
+		}
 		return s.checkIntention(ctx, configentry.Service{Name: to.Service, Scope: to.Scope})
 	})
 	name := configentry.Service{Name: u.Service, Scope: u.Scope}
+	refused, responded := errors.AsType[refusal](err)
 	switch {
+	case responded: // the other instances would repeat it
+		return refused
 	case errors.Is(err, builtinproxy.ErrNoInstance):
 		return fmt.Errorf("%s has no healthy instance: check the name, or run lictor doctor %s", name, u.Service)
+	case errors.Is(err, builtinproxy.ErrUnreachable) && s.person != nil:
+		return fmt.Errorf("%s is healthy, but %w", name, err)
 	case errors.Is(err, builtinproxy.ErrUnreachable):
 		return fmt.Errorf("%s is healthy, but %w. This machine needs a route to its tasks, and the task_security_group", name, err)
 	}
@@ -74,7 +88,7 @@ func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) er
 
 // checkIntention returns an error if the intentions deny all calls to a service.
 func (s *session) checkIntention(ctx context.Context, to configentry.Service) error {
-	from := s.caller()
+	from := s.caller
 	allowed, err := s.mayCall(ctx, from, to)
 	if err != nil {
 		return fmt.Errorf("cannot read the intentions of %s: %w", to, err)
@@ -100,7 +114,7 @@ func (s *session) mayCall(ctx context.Context, from, to configentry.Service) (bo
 }
 
 func (s *session) get(ctx context.Context, path string, query url.Values, out any) error {
-	body, err := s.send(ctx, apiconn.Call{Method: http.MethodGet, Path: path, Query: query})
+	body, err := s.machine.send(ctx, apiconn.Call{Method: http.MethodGet, Path: path, Query: query})
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/awsapi"
@@ -59,8 +60,12 @@ func (s *settings) register(flags *flag.FlagSet) {
 var errNoServers = errors.New("the servers' address is unknown: run terraform output -json pipeline_settings > " + defaultFile +
 	", or set -config, -http-addr or CONSUL_HTTP_ADDR")
 
-var errTunnel = errors.New("lictor run does not work inside lictor connect: that tunnel leads only to the servers, and calls go " +
-	"directly to the tasks. Run it on a machine with a route into the VPC. To try one call from here, use lictor connect -service")
+// conn returns the connection of a person, to which the variables apply as in other commands.
+func (s settings) conn() apiconn.Conn {
+	conn := apiconn.Conn{Addr: s.Addr, CAFile: s.caFile, Partition: s.Partition, Namespace: s.Namespace}
+	conn.SetServerName(s.serverName)
+	return conn
+}
 
 // findServers merges the flags, the file and the variables.
 func (o *options) findServers(env *command.Env) (settings, error) {
@@ -81,9 +86,6 @@ func (o *options) findServers(env *command.Env) (settings, error) {
 	s.Addr = cmp.Or(s.Addr, file.Addr, env.Getenv(api.HTTPAddrEnvName))
 	if s.Addr == "" {
 		return s, errNoServers
-	}
-	if s.Addr == env.Getenv(api.HTTPAddrEnvName) && env.Getenv(logins.ConnectedVariable) != "" {
-		return s, errTunnel
 	}
 	if s.caFile == "" {
 		s.CASecret = file.CASecret
