@@ -37,10 +37,11 @@ func accessErrors(m *module, setting string) (messages string, access ecsserver.
 	p := m.plan(variables)
 	p.local("access", &access)
 	for _, name := range []string{
-		"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs", "load_balancer", "secrets",
+		"namespace_operators", "call_as", "controllers", "controller_clusters", "published_consul_ecs", "load_balancer", "secrets",
 	} {
 		messages += m.failed(m.body("variable."+name), "validation", p.context)
 	}
+	messages += m.failed(m.body(serverDefinition, "lifecycle"), "precondition", p.context)
 	return messages + m.failed(m.body("resource.terraform_data.access", "lifecycle"), "precondition", p.context), access
 }
 
@@ -54,19 +55,28 @@ func TestControlPlane_PlanRejectsWhatServersReject(t *testing.T) {
 		role + "aws-reserved/sso.amazonaws.com/Ops",
 		"arn:aws:iam::" + account + ":root", "arn:aws:iam::" + account + ":user/a", "arn:aws:iam::" + account + ":group/a",
 	} {
-		settings = append(settings, fmt.Sprintf(`"viewers": [%q]`, arn),
+		settings = append(settings, fmt.Sprintf(`"viewers": [%q]`, arn), fmt.Sprintf(`"call_as": {%q: ["a"]}`, arn),
 			fmt.Sprintf(`"controllers": [{"role": %q, "cluster": %q}]`, arn, ecsCluster))
 	}
 	for _, names := range []string{``, `"a"`, `"p/a"`, `"a", "*"`, `"/a"`, `"p/a/b"`, `"a.b"`} {
 		settings = append(settings, `"namespace_operators": {"`+role+`a": [`+names+"]}")
+	}
+	long := strings.Repeat("a", 97) // the most beside a partition and a namespace of seven letters each
+	for _, names := range []string{
+		``, `""`, `"a"`, `"a_b", "n/a"`, `"p/n/a"`, `"p/n/a/b"`, `"a", "*"`, `"*/a"`, `"a*"`, `"A"`, `"N/a"`, `"/a"`, `"n/"`, `"p//a"`, `"a.b"`,
+		`"a-"`, `"n_1/a"`, `"1p/n/a"`, `"a-sidecar-proxy"`, `"a-sidecar-proxy/a"`, `"a", "a"`,
+		`"` + long + `"`, `"a` + long + `"`, `"shop-eu/` + long + `"`, `"shop-eu/a` + long + `"`,
+		`"team-eu/shop-eu/` + long + `"`, `"team-eu/shop-eu/a` + long + `"`,
+	} {
+		settings = append(settings, `"call_as": {"`+role+`a": [`+names+"]}")
 	}
 	const entry = `{"role": "` + role + `a", "cluster": "` + ecsCluster + `"}`
 	settings = append(settings, `"controllers": [`+entry+", "+entry+"]", `"server_id": "", "controllers": [`+entry+"]",
 		`"controllers": [`+strings.Replace(entry, account, "999999999999", 1)+"]")
 	for _, setting := range settings {
 		messages, a := accessErrors(m, setting)
-		err := cmp.Or(aclsetup.People{Admins: a.Admins, Viewers: a.Viewers, NamespaceOperators: a.NamespaceOperators}.Validate(),
-			aclsetup.Controllers{ServerID: a.ServerID, List: a.Controllers}.Validate())
+		people := aclsetup.People{Admins: a.Admins, Viewers: a.Viewers, NamespaceOperators: a.NamespaceOperators, CallAs: a.CallAs}
+		err := cmp.Or(people.Validate(), aclsetup.Controllers{ServerID: a.ServerID, List: a.Controllers}.Validate())
 		if (messages == "") != (err == nil) {
 			t.Errorf("%s: the plan reports %q, and the servers %v", setting, messages, err)
 		}
@@ -76,8 +86,23 @@ func TestControlPlane_PlanRejectsWhatServersReject(t *testing.T) {
 func TestControlPlane_ListsMustFit(t *testing.T) {
 	tier.In(t, "ci:long")
 	list := "[" + strings.Repeat(`"`+role+strings.Repeat("path/", 100)+`a", `, 50) + `"` + role + `a"]`
-	if messages, _ := accessErrors(controlPlaneModule(t), `"viewers": `+list+`, "operators": `+list); !strings.Contains(messages, "not fit") {
-		t.Errorf("the plan reports %q, want that the lists do not fit", messages)
+	names := "[" + strings.Repeat(`"`+strings.Repeat("a", 90)+`", `, 300) + `"b"]`
+	for _, second := range []string{`"operators": ` + list, `"call_as": {"` + role + `a": ` + names + "}"} {
+		if messages, _ := accessErrors(controlPlaneModule(t), `"viewers": `+list+", "+second); !strings.Contains(messages, "not fit") {
+			t.Errorf("with viewers and %.12s the plan reports %q, want that the lists do not fit", second, messages)
+		}
+	}
+}
+
+// A new key would replace everybody's servers, and the images of 0.7.0 would reject it.
+func TestControlPlane_OmitsEmptyCallAs(t *testing.T) {
+	tier.In(t, "ci:long")
+	for setting, want := range map[string]bool{`"call_as": {}`: false, `"call_as": {"` + role + `a": ["developers"]}`: true} {
+		var access map[string]any
+		controlPlane(t, setting).local("access", &access)
+		if _, got := access["CallAs"]; got != want {
+			t.Errorf("%s: the servers get CallAs: %t, want %t", setting, got, want)
+		}
 	}
 }
 

@@ -119,7 +119,7 @@ func TestCloudFormation_Parameters(t *testing.T) {
 	documented := []string{ // in docs/ecs/cloudformation.md
 		"controller_clusters", "load_balancer", "client_security_groups", "agent_clients", "deletion_protection",
 		"name_ports", "secrets", "role_path", "server_id", "alarm_emails",
-		"image_registry", "image_tag", "check_vpc", "execution_roles", "service_load_balancers", "cloud_map_namespace",
+		"image_registry", "image_tag", "check_vpc", "execution_roles", "service_load_balancers", "cloud_map_namespace", "call_as",
 	}
 	template := readTemplate(t, "control-plane.yaml", nil)
 	for name := range read(t, "control-plane").named("variable") {

@@ -269,6 +269,7 @@ func TestVariables_Validation(t *testing.T) {
 		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`, "rollback": `true`, "load_balancer_port": `20080`,
 
 		"published_consul_ecs": `["web"]`, "namespace_operators": `{"a": []}`,
+		"call_as":     `{"a": [], "b": ["` + strings.Repeat("c", 100) + `-sidecar-proxy"]}`,
 		"controllers": `[{"cluster": "b"}, {"cluster": "b"}, {"partition": "1", "x": ""}]`,
 
 		"sidecar_log_group": `"arn:aws:logs"`, "alarm_emails": `["oncall"]`, "start_timeout": `-1`, "mesh_cpu": `-1`,

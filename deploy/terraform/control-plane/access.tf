@@ -13,11 +13,14 @@ locals {
   invalid_people = flatten([for name, arns in local.listed_people : [for arn in arns : "${jsonencode(arn)} in ${name}"
     if !can(regex(local.person, arn)) || can(regex("/aws-reserved/sso", arn)) && !can(regex("/AWSReservedSSO_", arn))
   ]])
+  invalid_callers = [for arn in keys(var.call_as) : "${jsonencode(arn)} in call_as"
+    if !can(regex(local.person, arn)) || can(regex("/aws-reserved/sso", arn)) && !can(regex("/AWSReservedSSO_", arn))
+  ]
 
   controllers = [for c in var.controllers : { role = c.role, cluster = c.cluster, partition = try(c.partition, null) }]
 
-  # Access in internal/task/ecsserver.
-  access = {
+  # Access in internal/task/ecsserver. An empty CallAs is left out, so that it replaces no server, and the images of 0.7.0 accept the rest.
+  access = merge({ for key, names in { CallAs = var.call_as } : key => names if length(names) > 0 }, {
     Admins             = local.admins
     Operators          = var.operators
     NamespaceOperators = var.namespace_operators
@@ -27,7 +30,7 @@ locals {
     ServerID           = local.server_id
     Strict             = var.strict
     PublishedConsulECS = var.published_consul_ecs
-  }
+  })
 }
 
 # Checks the settings while Terraform plans. Being new, it also defers the data source below to the first apply, so that a pipeline's
@@ -61,11 +64,6 @@ resource "terraform_data" "access" {
     precondition {
       condition     = var.strict == null && length(var.published_consul_ecs) == 0 || length(local.controlled) + length(var.controllers) > 0
       error_message = "strict and published_consul_ecs have no effect without controller_clusters or controllers: set them in the file of lictor setup."
-    }
-
-    precondition {
-      condition     = length(jsonencode([var.roles, var.admins, var.operators, var.namespace_operators, var.viewers, local.controllers, var.published_consul_ecs])) <= 52100
-      error_message = "The lists of roles, people and controllers do not fit into a task definition: move some to the file of lictor setup."
     }
   }
 }

@@ -34,6 +34,17 @@ resource "aws_ecs_task_definition" "server" {
       error_message = "roles has no effect while controller_clusters and controllers are empty: set it in the module controller."
     }
 
+    # These two are not in terraform_data.access: the output admins depends on that, and call_as may be made from this output.
+    precondition {
+      condition     = length(local.invalid_callers) == 0
+      error_message = "Not the ARN of an IAM role or user: ${join(", ", local.invalid_callers)}. The only wildcard is that in role/AWSReservedSSO_PERMISSION-SET_*."
+    }
+
+    precondition {
+      condition     = length(jsonencode([var.roles, var.admins, var.operators, var.namespace_operators, var.viewers, var.call_as, local.controllers, var.published_consul_ecs])) <= 52100
+      error_message = "The lists of roles, people and controllers do not fit into a task definition: move some to the file of lictor setup."
+    }
+
     # Only the pairs that a default can cause, since AWS adds sizes.
     precondition {
       condition     = !(var.cpu > 512 && var.memory == 1024) && !(var.cpu == 512 && var.memory > 4096)

@@ -183,6 +183,31 @@ variable "viewers" {
   nullable    = false
 }
 
+variable "call_as" {
+  description = "Who may call services with lictor run: ARNs as in viewers, each with the names that it calls as, [[partition/]namespace/]name. Intentions decide what a name may call. See docs/access/laptop.md."
+  type        = map(list(string))
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition = can([for names in var.call_as : [for name in names :
+      regex("^(([a-z]([a-z0-9-]{0,61}[a-z0-9])?/)?[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/)?[a-z0-9]([a-z0-9_-]*[a-z0-9])?$", name)
+    ][0]])
+    error_message = "Each entry in call_as needs at least one [[partition/]namespace/]name, in lower case and without wildcards."
+  }
+
+  validation {
+    condition     = length([for name in flatten(values(var.call_as)) : name if can(regex("-sidecar-proxy$", name))]) == 0
+    error_message = "A name in call_as cannot end in -sidecar-proxy, which names the proxy of a service."
+  }
+
+  # Each name has an ACL policy, which is named after all three parts.
+  validation {
+    condition     = length([for name in flatten(values(var.call_as)) : name if length(name) + length("default/") * (3 - length(split("/", name))) > 113]) == 0
+    error_message = "A name in call_as is too long: written as partition/namespace/name, it can have 113 characters."
+  }
+}
+
 variable "controllers" {
   description = "Separate controllers, such as those of other accounts, as { role, cluster, partition }: the ARNs of each one's task role and ECS cluster, and the admin partition if partitions are used. The task roles of their accounts may log in too. See docs/ecs/controller.md."
   type        = list(map(string)) # an object type would drop a misspelt key
