@@ -284,10 +284,7 @@ Resources:
     MaximumPercent: !If [HasOneServer, 200, !If [HasThreeServers, 134, 120]] # room for exactly one more task
     DeploymentCircuitBreaker: {Enable: true, Rollback: true}
    NetworkConfiguration:
-    AwsvpcConfiguration:
-     Subnets: !Ref Subnets
-     SecurityGroups: [!Ref ServerGroup]
-     AssignPublicIp: !If [HasPublicIp, ENABLED, DISABLED]
+    AwsvpcConfiguration: {Subnets: !Ref Subnets, SecurityGroups: [!Ref ServerGroup], AssignPublicIp: !If [HasPublicIp, ENABLED, DISABLED]}
    ServiceRegistries: [{RegistryArn: !GetAtt Registry.Arn}]
    LoadBalancers: !If [HasLoadBalancer, [{TargetGroupArn: !Ref TargetGroup, ContainerName: consul, ContainerPort: 8501}], []]
  # The volume is not EFS, and the variables have only the ARNs of secrets.
@@ -314,12 +311,8 @@ Resources:
      StopTimeout: 120
      LogConfiguration:
       LogDriver: awslogs
-      Options:
-       awslogs-group: !Ref ServerLogs
-       awslogs-region: !Ref AWS::Region
-       awslogs-stream-prefix: !Ref Name
-       mode: non-blocking
-       max-buffer-size: 25m
+      Options: {awslogs-group: !Ref ServerLogs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: !Ref Name, mode: non-blocking,
+       max-buffer-size: 25m}
      Image: !Ref ConsulImage
      EntryPoint: [lictor, ecs-control-plane]
      LinuxParameters: {InitProcessEnabled: true}
@@ -329,41 +322,35 @@ Resources:
      - Name: LICTOR_CONTROL_PLANE
        Value: !Sub
        - >-
-         {"Datacenter": "${Datacenter}", "DNSName": "server.${DomainName}",
-         "DataDir": "/consul/data", "FilesDir": "/tmp/consul", "AuditDir": "/consul/audit", "CreateSecrets": true,
-         "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
-         "ManagementToken": "${ManagementToken}"},
-         "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
-         [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-         "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
-         "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
-         "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
-         "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
-         "internal_rpc": {"verify_incoming": true, "verify_server_hostname": true}}, "auto_encrypt": {"allow_tls": true},
-         "acl": {"enabled": true, "default_policy": "deny"}, "ui_config": {"enabled": true},
-         "audit": {"enabled": true, "sink": {"stdout": {"type": "file", "format": "json", "path": "/dev/stdout",
-         "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
-         "Overlay": ${ExtraConfig}}
+        {"Datacenter": "${Datacenter}", "DNSName": "server.${DomainName}",
+        "DataDir": "/consul/data", "FilesDir": "/tmp/consul", "AuditDir": "/consul/audit", "CreateSecrets": true,
+        "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
+        "ManagementToken": "${ManagementToken}"},
+        "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
+        [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+        "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
+        "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
+        "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
+        "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
+        "internal_rpc": {"verify_incoming": true, "verify_server_hostname": true}}, "auto_encrypt": {"allow_tls": true},
+        "acl": {"enabled": true, "default_policy": "deny"}, "ui_config": {"enabled": true},
+        "audit": {"enabled": true, "sink": {"stdout": {"type": "file", "format": "json", "path": "/dev/stdout",
+        "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
+        "Overlay": ${ExtraConfig}}
        - DomainName: !If [HasDomain, !Ref Domain, !Sub "${Name}.internal"]
          Unaudited: !If [AuditsReports, !If [AuditsReads, "[]", '["GET"]'],
           !If [AuditsReads, '["accepted-reports"]', '["GET", "accepted-reports"]']]
-         Second: !If
-         - HasSecondCluster
-         - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-           "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
-         - ""
-         Third: !If
-         - HasThirdCluster
-         - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-           "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
-         - ""
+         Second: !If [HasSecondCluster, !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+          "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}', ""]
+         Third: !If [HasThirdCluster, !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+          "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}', ""]
      - Name: LICTOR_ACCESS
        Value: !Sub
        - >-
-         {"Admins": ["${AdminsList}"], "Operators": [${OperatorsList}], "NamespaceOperators": ${NamespaceOperators},
-         "Viewers": [${ViewersList}], "Controllers": ${Controllers}, "RolePath": "/${Name}/",
-         "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor",
-         "Strict": ${StrictValue}, "PublishedConsulECS": [${PublishedConsulEcsList}]}
+        {"Admins": ["${AdminsList}"], "Operators": [${OperatorsList}], "NamespaceOperators": ${NamespaceOperators},
+        "Viewers": [${ViewersList}], "Controllers": ${Controllers}, "RolePath": "/${Name}/",
+        "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor",
+        "Strict": ${StrictValue}, "PublishedConsulECS": [${PublishedConsulEcsList}]}
        - AdminsList: !Join ['","', !Ref Admins]
          OperatorsList: !If [HasOperators, !Join ["", ['"', !Join ['","', !Ref Operators], '"']], ""]
          ViewersList: !If [HasViewers, !Join ["", ['"', !Join ['","', !Ref Viewers], '"']], ""]
@@ -390,34 +377,28 @@ Resources:
      - Name: LICTOR_CONTROL_PLANE
        Value: !Sub
        - >-
-         {"Datacenter": "${Datacenter}", "DNSName": "server.${DomainName}",
-         "DataDir": "/consul/data", "FilesDir": "/tmp/consul", "AuditDir": "/consul/audit", "CreateSecrets": true,
-         "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
-         "ManagementToken": "${ManagementToken}"},
-         "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
-         [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-         "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
-         "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
-         "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
-         "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
-         "internal_rpc": {"verify_incoming": true, "verify_server_hostname": true}}, "auto_encrypt": {"allow_tls": true},
-         "acl": {"enabled": true, "default_policy": "deny"}, "ui_config": {"enabled": true},
-         "audit": {"enabled": true, "sink": {"stdout": {"type": "file", "format": "json", "path": "/dev/stdout",
-         "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
-         "Overlay": ${ExtraConfig}}
+        {"Datacenter": "${Datacenter}", "DNSName": "server.${DomainName}",
+        "DataDir": "/consul/data", "FilesDir": "/tmp/consul", "AuditDir": "/consul/audit", "CreateSecrets": true,
+        "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
+        "ManagementToken": "${ManagementToken}"},
+        "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
+        [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+        "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
+        "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
+        "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
+        "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
+        "internal_rpc": {"verify_incoming": true, "verify_server_hostname": true}}, "auto_encrypt": {"allow_tls": true},
+        "acl": {"enabled": true, "default_policy": "deny"}, "ui_config": {"enabled": true},
+        "audit": {"enabled": true, "sink": {"stdout": {"type": "file", "format": "json", "path": "/dev/stdout",
+        "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
+        "Overlay": ${ExtraConfig}}
        - DomainName: !If [HasDomain, !Ref Domain, !Sub "${Name}.internal"]
          Unaudited: !If [AuditsReports, !If [AuditsReads, "[]", '["GET"]'],
           !If [AuditsReads, '["accepted-reports"]', '["GET", "accepted-reports"]']]
-         Second: !If
-         - HasSecondCluster
-         - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-           "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
-         - ""
-         Third: !If
-         - HasThirdCluster
-         - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
-           "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
-         - ""
+         Second: !If [HasSecondCluster, !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+          "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}', ""]
+         Third: !If [HasThirdCluster, !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+          "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}', ""]
 
  ExecutionRole:
   Type: AWS::IAM::Role
@@ -444,9 +425,7 @@ Resources:
    PolicyDocument:
     Version: "2012-10-17"
     Statement:
-    - Effect: Allow
-      Action: ["secretsmanager:GetSecretValue"]
-      Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
+    - {Effect: Allow, Action: ["secretsmanager:GetSecretValue"], Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]}
     - {Effect: Allow, Action: ["s3:ListBucket"], Resource: [!GetAtt Bucket.Arn]}
     - Effect: Allow
       Action: ["s3:GetObject", "s3:PutObject"]
@@ -483,9 +462,7 @@ Resources:
       - !If [HasThirdCluster, !Join [":service/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
       - !If [HasThirdCluster, !Join [":service-deployment/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
     - {Effect: Allow, Action: ["codedeploy:GetDeploymentTarget", "elasticloadbalancing:DescribeTargetHealth"], Resource: ["*"]}
-    - Effect: Allow
-      Action: ["secretsmanager:PutSecretValue"]
-      Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
+    - {Effect: Allow, Action: ["secretsmanager:PutSecretValue"], Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]}
     - !If
       - HasRestoreFrom
       - Effect: Allow
@@ -506,23 +483,15 @@ Resources:
     - !If
       - HasSessionManager
       - Effect: Allow
-        Action:
-        - ssmmessages:CreateControlChannel
-        - ssmmessages:CreateDataChannel
-        - ssmmessages:OpenControlChannel
-        - ssmmessages:OpenDataChannel
+        Action: ["ssmmessages:CreateControlChannel", "ssmmessages:CreateDataChannel", "ssmmessages:OpenControlChannel",
+         "ssmmessages:OpenDataChannel"]
         Resource: ["*"]
       - !Ref AWS::NoValue
     - !If
       - HasMeshCaArns
       - Effect: Allow
-        Action:
-        - kms:GetPublicKey
-        - kms:Sign
-        - acm-pca:DescribeCertificateAuthority
-        - acm-pca:GetCertificateAuthorityCertificate
-        - acm-pca:IssueCertificate
-        - acm-pca:GetCertificate
+        Action: ["kms:GetPublicKey", "kms:Sign", "acm-pca:DescribeCertificateAuthority", "acm-pca:GetCertificateAuthorityCertificate",
+         "acm-pca:IssueCertificate", "acm-pca:GetCertificate"]
         Resource: !Split [",", !Ref MeshCaArns]
       - !Ref AWS::NoValue
 
@@ -592,11 +561,8 @@ Resources:
    KeyPolicy:
     Version: "2012-10-17"
     Statement:
-    - Sid: IAMPolicies
-      Effect: Allow
-      Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
-      Action: kms:*
-      Resource: "*"
+    - {Sid: IAMPolicies, Effect: Allow, Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"},
+     Action: "kms:*", Resource: "*"}
  MeshCaKey:
   Type: AWS::KMS::Key
   DeletionPolicy: Retain
@@ -608,17 +574,10 @@ Resources:
    KeyPolicy:
     Version: "2012-10-17"
     Statement:
-    - Sid: IAMPolicies
-      Effect: Allow
-      Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
-      Action: kms:*
-      Resource: "*"
-    - Sid: DenyOtherSigners
-      Effect: Deny
-      Principal: "*"
-      Action: kms:Sign
-      Resource: "*"
-      Condition: {ArnNotLike: {"aws:PrincipalArn": !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:role/${Name}-server-*"}}
+    - {Sid: IAMPolicies, Effect: Allow, Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"},
+     Action: "kms:*", Resource: "*"}
+    - {Sid: DenyOtherSigners, Effect: Deny, Principal: "*", Action: "kms:Sign", Resource: "*",
+     Condition: {ArnNotLike: {"aws:PrincipalArn": !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:role/${Name}-server-*"}}}
  #trivy:ignore:AWS-0089
  Bucket:
   Type: AWS::S3::Bucket
@@ -667,12 +626,8 @@ Resources:
         - !Sub
           - ${ServerRole.Arn},arn:${AWS::Partition}:iam::${AWS::AccountId}:root${Comma}${Readers}
           - {Comma: !If [HasSnapshotReaders, ",", ""], Readers: !Join [",", !Ref SnapshotReaders]}
-    - Sid: DenyPlainHTTP
-      Effect: Deny
-      Principal: "*"
-      Action: ["s3:*"]
-      Resource: [!GetAtt Bucket.Arn, !Sub "${Bucket.Arn}/*"]
-      Condition: {Bool: {"aws:SecureTransport": "false"}}
+    - {Sid: DenyPlainHTTP, Effect: Deny, Principal: "*", Action: ["s3:*"], Resource: [!GetAtt Bucket.Arn, !Sub "${Bucket.Arn}/*"],
+     Condition: {Bool: {"aws:SecureTransport": "false"}}}
 
  Namespace:
   Type: AWS::ServiceDiscovery::PrivateDnsNamespace
@@ -730,6 +685,10 @@ Resources:
   Type: AWS::EC2::SecurityGroupIngress
   Properties: {GroupId: !Ref TaskGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000,
    Description: Proxies}
+ MeshFromServers:
+  Type: AWS::EC2::SecurityGroupIngress
+  Properties: {GroupId: !Ref TaskGroup, SourceSecurityGroupId: !Ref ServerGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000,
+   Description: Relay}
  MeshToTasks:
   Type: AWS::EC2::SecurityGroupEgress
   Properties: {GroupId: !Ref TaskGroup, DestinationSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000,
@@ -813,11 +772,8 @@ Resources:
    - !Sub /ecs/${Name}/audit
  NoLeaderFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: HasLeader
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.HasLeader > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: HasLeader, MetricValue: $.lictor.HasLeader}]
+  Properties: {FilterName: HasLeader, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.HasLeader > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: HasLeader, MetricValue: $.lictor.HasLeader}]}
  NoLeaderAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, NoLeaderFilter]
@@ -828,11 +784,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  WritesFailFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: WriteFailed
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.WriteFailed > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: WriteFailed, MetricValue: $.lictor.WriteFailed}]
+  Properties: {FilterName: WriteFailed, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.WriteFailed > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: WriteFailed, MetricValue: $.lictor.WriteFailed}]}
  WritesFailAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, WritesFailFilter]
@@ -843,11 +796,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  RecoveredFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: Recovered
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.Recovered > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: Recovered, MetricValue: $.lictor.Recovered}]
+  Properties: {FilterName: Recovered, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.Recovered > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: Recovered, MetricValue: $.lictor.Recovered}]}
  RecoveredAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, RecoveredFilter]
@@ -858,11 +808,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  ServerMissingFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: HealthyServers
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.HealthyServers > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: HealthyServers, MetricValue: $.lictor.HealthyServers}]
+  Properties: {FilterName: HealthyServers, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.HealthyServers > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: HealthyServers, MetricValue: $.lictor.HealthyServers}]}
  ServerMissingAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, ServerMissingFilter]
@@ -873,11 +820,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  NoRecentBackupFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: BackupAgeMinutes
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.BackupAgeMinutes > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: BackupAgeMinutes, MetricValue: $.lictor.BackupAgeMinutes}]
+  Properties: {FilterName: BackupAgeMinutes, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.BackupAgeMinutes > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: BackupAgeMinutes, MetricValue: $.lictor.BackupAgeMinutes}]}
  NoRecentBackupAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, NoRecentBackupFilter]
@@ -888,11 +832,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  CertificateExpiresFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: CertificateDays
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.CertificateDays > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: CertificateDays, MetricValue: $.lictor.CertificateDays}]
+  Properties: {FilterName: CertificateDays, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.CertificateDays > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: CertificateDays, MetricValue: $.lictor.CertificateDays}]}
  CertificateExpiresAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, CertificateExpiresFilter]
@@ -903,11 +844,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  CaProviderFailsFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: CAProviderFailed
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.CAProviderFailed > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: CAProviderFailed, MetricValue: $.lictor.CAProviderFailed}]
+  Properties: {FilterName: CAProviderFailed, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.CAProviderFailed > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: CAProviderFailed, MetricValue: $.lictor.CAProviderFailed}]}
  CaProviderFailsAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, CaProviderFailsFilter]
@@ -918,11 +856,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  SettingsFailFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: SettingsFailed
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.SettingsFailed > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: SettingsFailed, MetricValue: $.lictor.SettingsFailed}]
+  Properties: {FilterName: SettingsFailed, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.SettingsFailed > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: SettingsFailed, MetricValue: $.lictor.SettingsFailed}]}
  SettingsFailAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, SettingsFailFilter]
@@ -933,11 +868,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  LoginsRefusedFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: RefusedLogins
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.RefusedLogins > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: RefusedLogins, MetricValue: $.lictor.RefusedLogins}]
+  Properties: {FilterName: RefusedLogins, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.RefusedLogins > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: RefusedLogins, MetricValue: $.lictor.RefusedLogins}]}
  LoginsRefusedAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, LoginsRefusedFilter]
@@ -948,11 +880,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  ManagementTokenUsedFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: ManagementTokenUsed
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.ManagementTokenUsed > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: ManagementTokenUsed, MetricValue: $.lictor.ManagementTokenUsed}]
+  Properties: {FilterName: ManagementTokenUsed, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.ManagementTokenUsed > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: ManagementTokenUsed, MetricValue: $.lictor.ManagementTokenUsed}]}
  ManagementTokenUsedAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, ManagementTokenUsedFilter]
@@ -963,11 +892,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  CallsFailFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: FailedCallsPercent
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.FailedCallsPercent > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: FailedCallsPercent, MetricValue: $.lictor.FailedCallsPercent}]
+  Properties: {FilterName: FailedCallsPercent, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.FailedCallsPercent > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: FailedCallsPercent, MetricValue: $.lictor.FailedCallsPercent}]}
  CallsFailAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, CallsFailFilter]
@@ -978,11 +904,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  RevisionWithdrawnFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: WithdrawnRevisions
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.WithdrawnRevisions > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: WithdrawnRevisions, MetricValue: $.lictor.WithdrawnRevisions}]
+  Properties: {FilterName: WithdrawnRevisions, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.WithdrawnRevisions > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: WithdrawnRevisions, MetricValue: $.lictor.WithdrawnRevisions}]}
  RevisionWithdrawnAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, RevisionWithdrawnFilter]
@@ -993,11 +916,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  LastingErrorFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: LastingErrors
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.LastingErrors > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: LastingErrors, MetricValue: $.lictor.LastingErrors}]
+  Properties: {FilterName: LastingErrors, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.LastingErrors > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: LastingErrors, MetricValue: $.lictor.LastingErrors}]}
  LastingErrorAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, LastingErrorFilter]
@@ -1009,11 +929,8 @@ Resources:
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  AnotherLastingErrorFilter:
   Type: AWS::Logs::MetricFilter
-  Properties:
-   FilterName: AnotherError
-   LogGroupName: !Ref ServerLogs
-   FilterPattern: "{ $.lictor.AnotherError > -1000000 }"
-   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: AnotherError, MetricValue: $.lictor.AnotherError}]
+  Properties: {FilterName: AnotherError, LogGroupName: !Ref ServerLogs, FilterPattern: "{ $.lictor.AnotherError > -1000000 }",
+   MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: AnotherError, MetricValue: $.lictor.AnotherError}]}
  AnotherLastingErrorAlarm:
   Type: AWS::CloudWatch::Alarm
   DependsOn: [Service, AnotherLastingErrorFilter]
