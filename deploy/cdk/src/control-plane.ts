@@ -7,6 +7,7 @@ import { EmailSubscription } from 'aws-cdk-lib/aws-sns-subscriptions';
 import { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
 import { Construct } from 'constructs';
 import { join } from 'node:path';
+import { addCallAs } from './call-as';
 import type { List } from './list';
 import { Mesh } from './mesh';
 import { match, type MeshProps, type ServiceOptions, type SharedProps } from './options';
@@ -41,6 +42,8 @@ export interface ControlPlaneProps extends SharedProps {
   readonly namespaceOperators?: Readonly<Record<string, List<string>>>;
   /** ARNs of those that may see services, traffic and configuration. */
   readonly viewers?: List<string>;
+  /** Who may call services with `lictor run`: for each ARN the names that it calls as, `[[partition/]namespace/]name`. */
+  readonly callAs?: Readonly<Record<string, List<string>>>;
   /** Controllers in other accounts. */
   readonly controllers?: List<Controller>;
   /** Whether logins of tasks are bound and work once, and their tokens expire. @default a new cluster is strict, an existing one stays */
@@ -170,6 +173,7 @@ export class ControlPlane extends Construct {
       const long = Object.entries(derived).find(([, value]) => value?.length > 4096);
       if (long) throw new Error(`${long[0]}: a parameter has at most 4,096 bytes: list more in the file of lictor setup`);
       validateSize(props.parameters);
+      addCallAs(this.template, props.callAs ?? {});
       for (const [key, value] of Object.entries(parameters)) {
         const { allowedPattern, allowedValues, constraintDescription, type } = this.template.getParameter(key);
         const pattern = allowedPattern ?? allowedValues?.join('|');

@@ -10,7 +10,7 @@ import { LogGroup } from 'aws-cdk-lib/aws-logs';
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ControlPlane, Mesh, type MeshProps, type ServiceOptions } from '../src';
+import { ControlPlane, type ControlPlaneProps, Mesh, type MeshProps, type ServiceOptions } from '../src';
 
 const image = ecs.ContainerImage.fromRegistry('web:1');
 const assumedBy = new iam.ServicePrincipal('ecs-tasks.amazonaws.com');
@@ -303,6 +303,40 @@ test('people and controllers become parameters', () => {
   });
 });
 
+/** Returns the template of the servers' nested stack. */
+function serversTemplate(callAs: (stack: Stack) => ControlPlaneProps['callAs']) {
+  const { stack, cluster } = setUp();
+  const plane = new ControlPlane(stack, 'Lictor', { cluster, ...servers, callAs: callAs(stack) });
+  return Template.fromStack(Stack.of(plane.template)).toJSON();
+}
+
+function accessOf(template: ReturnType<typeof serversTemplate>) {
+  const [consul] = template.Resources.TaskDefinition.Properties.ContainerDefinitions;
+  return consul.Environment.find((variable: { Name?: string }) => variable.Name === 'LICTOR_ACCESS').Value['Fn::Sub'];
+}
+
+test('callAs changes only LICTOR_ACCESS, and nothing while it is empty', () => {
+  const without = serversTemplate(() => undefined);
+  assert.deepEqual(serversTemplate(() => ({})), without);
+
+  const long = 'a'.repeat(97);
+  const callAs = {
+    [roleArn]: ['developers', 'shop/load_test', long, `shop-eu/${long}`, `team-eu/shop-eu/${long}`],
+    'arn:aws:iam::123456789012:role/AWSReservedSSO_Developers_*': ['p/shop/tools'],
+  };
+  const access = accessOf(without);
+  access[0] = access[0].replace(/\]\}$/, '], "CallAs": ${CallAs}}');
+  access[1].CallAs = JSON.stringify(callAs);
+  assert.deepEqual(serversTemplate(() => callAs), without);
+});
+
+test('callAs accepts a role of the same app', () => {
+  const template = serversTemplate((stack) => ({ [new iam.Role(stack, 'Developer', { assumedBy }).roleArn]: ['developers'] }));
+  const [before, { Ref: parameter }, after] = accessOf(template)[1].CallAs['Fn::Join'][1];
+  assert.equal(`${before}ARN${after}`, '{"ARN":["developers"]}');
+  assert.ok(parameter in template.Parameters);
+});
+
 test('alarmEmails adds a topic to the actions of the alarms', () => {
   const { stack, cluster } = setUp();
   const parameters = { AlarmActions: 'arn:pager' };
@@ -324,6 +358,15 @@ test('invalid settings of the servers name the field', () => {
     [{ admins: [] }, /Admins: "" must be ARNs/],
     [{ viewers: [roleArn, `${roleArn}*`] }, /Viewers: .* must be ARNs/],
     [{ namespaceOperators: { [roleArn]: [] } }, /NamespaceOperators: /],
+    [{ callAs: { [`${roleArn}*`]: ['developers'] } }, /callAs: .* must be the ARN/],
+    [{ callAs: { [roleArn]: [] } }, /callAs: .* at least one name/],
+    [{ callAs: { [roleArn]: ['*'] } }, /callAs: .* without wildcards/],
+    [{ callAs: { [roleArn]: ['Developers'] } }, /callAs: .* in lower case/],
+    [{ callAs: { [roleArn]: ['p/shop/a/b'] } }, /callAs: .*namespace\/]name/],
+    [{ callAs: { [roleArn]: ['a', 'web-sidecar-proxy'] } }, /callAs: .* does not end in -sidecar-proxy/],
+    [{ callAs: { [roleArn]: ['a'.repeat(98)] } }, /callAs: .* at most 113/],
+    [{ callAs: { [roleArn]: [`shop-eu/${'a'.repeat(98)}`] } }, /callAs: .* at most 113/],
+    [{ callAs: { [roleArn]: [`team-eu/shop-eu/${'a'.repeat(98)}`] } }, /callAs: .* at most 113/],
     [{ controllers: [{ role: roleArn, cluster: 'arn:aws:ecs:eu-west-1:999999999999:cluster/b' }] }, /Controllers: .* one account/],
     [{ parameters: { Servers: '2' } }, /Servers: "2" must be 0\|1\|3\|5/],
     [{ parameters: { Partition: '1shop' } }, /Partition: "1shop" must be/],

@@ -40,6 +40,7 @@ servers = ControlPlane(
     operators=[f"{arn}:role/Operator"],
     namespace_operators={f"{arn}:role/Shop": ["shop"]},
     viewers=[f"{arn}:role/Viewer"],
+    call_as={f"{arn}:role/Developer": ["developers"]},
     controllers=[
         Controller(role="arn:aws:iam::999999999999:role/c", cluster="arn:aws:ecs:eu-west-1:999999999999:cluster/b", partition="p")
     ],

@@ -36,6 +36,7 @@ const servers = new ControlPlane(base, 'Lictor', {
   operators: [`${arn}:role/Operator`],
   namespaceOperators: { [`${arn}:role/Shop`]: ['shop'] },
   viewers: [`${arn}:role/Viewer`],
+  callAs: { [`${arn}:role/Developer`]: ['developers'] },
   controllers: [{ role: 'arn:aws:iam::999999999999:role/c', cluster: 'arn:aws:ecs:eu-west-1:999999999999:cluster/b', partition: 'p' }],
   strict: true,
   allowRollback: false,
