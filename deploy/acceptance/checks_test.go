@@ -80,7 +80,7 @@ func startChecks() []*check {
 		assumption: "the link of lictor connect logs in to the web UI through Session Manager",
 	}, {
 		name: "first_call", run: firstCall, needs: []feature{demoServices}, minutes: 1,
-		assumption: "Cloud Map lists the servers, sidecars log in by the tags of their roles, and web calls api",
+		assumption: "Cloud Map lists the servers, sidecars log in by the tags of their roles, the servers relay a call, and web calls api",
 	}, {
 		name: "security_review", run: securityReview,
 		assumption: "lictor doctor -security passes on the module's defaults",

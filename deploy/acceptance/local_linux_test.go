@@ -21,6 +21,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
@@ -216,7 +217,7 @@ func (a *localAccount) shell(_ context.Context, script string) (string, error) {
 	return result.Stdout, expect(result.Exit == 0, "%s", result)
 }
 
-// startDemo starts the services of the example, in which only the port of web is open.
+// startDemo starts the services of the example, whose own ports are closed, and gives the admin its name.
 func (a *localAccount) startDemo(infra *infrastructure) {
 	const api, web = "demo-api", "demo-web"
 	setImage := func(definition object) {
@@ -230,10 +231,14 @@ func (a *localAccount) startDemo(infra *infrastructure) {
 			Name: api, Port: appPort, Command: "exec lictor demo-service 127.0.0.1:9090", EditInput: setImage, EditService: closePort,
 		},
 		harness.ServiceSpec{
-			Name: web, Port: appPort, Command: "exec lictor demo-service -upstream api=127.0.0.1:1234 0.0.0.0:9090", EditInput: setImage,
-			Flags: []string{"-upstream=" + api + ":1234"},
+			Name: web, Port: appPort, Command: "exec lictor demo-service -upstream api=127.0.0.1:1234 127.0.0.1:9090", EditInput: setImage,
+			Flags: []string{"-upstream=" + api + ":1234"}, EditService: closePort,
 		},
 	)
+	setup := fmt.Sprintf("call_as = { %q = [%q] }", harness.RoleARN("admin"), adminCallName)
+	result := a.system.Laptop("admin").Run("echo " + shellquote.Quote(setup) + " >setup.hcl; lictor setup -yes setup.hcl")
+	harness.Must(a.t, expect(result.Exit == 0, "%s", result))
+
 	infra.Demo.API = demoService{ECS: api, Mesh: api}
 	infra.Demo.Web = demoService{ECS: web, Mesh: web}
 }

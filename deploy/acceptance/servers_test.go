@@ -83,24 +83,21 @@ func webUI(t *trial) {
 	}
 }
 
+// adminCallName is the name that the example gives its admin in call_as.
+const adminCallName = "developers"
+
 func firstCall(t *trial) {
 	t.connected(shellquote.Command("consul", "intention", "create", "-replace", "-allow", t.Demo.Web.Mesh, t.Demo.API.Mesh))
-	t.awaitDemoCall()
-}
+	t.connected(shellquote.Command("consul", "intention", "create", "-replace", "-allow", adminCallName, t.Demo.Web.Mesh))
 
-func (t *trial) awaitDemoCall() {
 	port, err := freePort()
 	t.must(err)
-	t.awaitOutput("curl -fsS http://127.0.0.1:"+port+"/api", "api says: Hello", "-service", t.Demo.Web.Mesh, "-service-port", port)
+	call := shellquote.Command("lictor", "run", "-service", adminCallName, "-upstream", t.Demo.Web.Mesh+":"+port,
+		"curl", "-fsS", "http://127.0.0.1:"+port+"/api")
+	t.awaitOutput(call, "api says: Hello")
 }
 
-func securityReview(t *trial) {
-	command := "lictor doctor -security"
-	if web := t.Demo.Web.Mesh; web != "" {
-		command += " -accept application-ports:" + web // the entry to the example
-	}
-	t.connected(command + " >&2")
-}
+func securityReview(t *trial) { t.connected("lictor doctor -security >&2") }
 
 func auditLog(t *trial) {
 	t.putKey()

@@ -22,9 +22,9 @@ func TestDemo(t *testing.T) {
 	a.expectRefusal("terraform -chdir=deploy/terraform/example init; terraform -chdir=deploy/terraform/example plan",
 		"existing_cluster = true")
 	a.run("the settings", demo.block("existing_cluster"))
-	steps, call, _ := strings.Cut(demo.block("-service demo-web"), "lictor connect -service")
+	steps, call, _ := strings.Cut(demo.block("-service developers"), "lictor connect lictor run")
 	a.run("the servers and the demo start", steps)
-	a.awaitOutput("lictor connect -service"+call, strings.TrimSpace(call[strings.Index(call, "#")+1:]))
+	a.awaitOutput("lictor connect lictor run"+call, strings.TrimSpace(call[strings.Index(call, "#")+1:]))
 	if got := a.run("reading the team's resources", teamResources); !strings.HasPrefix(before, got) || !slices.Equal(a.teamTasks(), tasks) {
 		t.Errorf("the example has changed the team's resources to\n%s\nor replaced their tasks %q. They were\n%s", got, tasks, before)
 	}

@@ -101,11 +101,16 @@ func (a *account) install(guide page) {
 // firstCall deploys web and api with their sidecars.
 func (a *account) firstCall(guide page) {
 	a.expectNoWarning(a.run("the services join", guide.block("lictor apply")))
-	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
+	a.awaitOutput(callFromLaptop("web"), "Hello from api.") // only the mesh has that name
 	a.awaitOutput("lictor connect lictor explain web api | tr -s ' '", "observations good")
 	a.awaitOutput("lictor connect consul config read -kind service-defaults -name web", `"Protocol": "http"`)
 	a.awaitOutput("aws ecs describe-task-definition --task-definition api:1 --query taskDefinition.status", `"ACTIVE"`)
 	a.expectNoFailedCustomer()
+}
+
+// callFromLaptop returns the command with which the admin has a service of the team call api.
+func callFromLaptop(service string) string {
+	return "lictor connect lictor run -service developers -upstream " + service + ":8080 curl --silent http://127.0.0.1:8080/api"
 }
 
 func (a *account) expectNoFailedCustomer() {

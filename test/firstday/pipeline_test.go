@@ -11,12 +11,13 @@ func (a *account) joinPipelineService(steps, guide page) {
 	changes := strings.Split(steps.block("+  tags"), "\n\n") // of the role, the task definition and the service
 	a.write("shop/reports.tf", a.original("reports.tf")+guide.block(`output "pipeline_settings"`))
 	a.joinLikeAPI("reports", guide.block("  reports: {"), changes[0]+"\n"+changes[2])
+	a.replace(servicesFile, "calls: [web]", "calls: [web, reports]") // of developers
 	a.run("Terraform prepares reports", guide.block("pipeline_settings > lictor.json"))
 	a.awaitOutput("aws ecs describe-task-definition --task-definition reports --query taskDefinition.taskDefinitionArn", `/reports:1"`)
 
 	pipeline := strings.Replace(guide.block("-service reports"), "-service reports", "-service reports -load-balancer-port 20080", 1)
 	a.run("the pipeline deploys reports", pipeline+awaitReports)
-	a.awaitOutput("lictor connect -service reports curl --silent http://127.0.0.1:8080/api", "Hello from api.")
+	a.awaitOutput(callFromLaptop("reports"), "Hello from api.")
 
 	a.write("reports-with-own-target.tf", a.read("shop/reports.tf"))
 	a.patchService("reports", guide.block(`"consul-ecs-sidecar"`))

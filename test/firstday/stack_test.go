@@ -24,9 +24,15 @@ func (a *account) original(name string) string {
 	return string(text)
 }
 
-// serversOfShop returns the servers' block for the team's own services, whose execution role lacks AWS's policy.
+// serversOfShop returns the servers' block for the team's own services, whose execution role lacks AWS's policy. It also gives the admin
+// a name, with which to call them.
 func serversOfShop(guide page) string {
-	return strings.Replace(guide.block(`module "control_plane"`), "\n}\n", "\n  execution_roles = [\"shop-execution\"]\n}\n", 1)
+	const settings = `
+  execution_roles = ["shop-execution"]
+  call_as         = { "arn:aws:iam::123456789012:role/Administrator" = ["developers"] }
+}
+`
+	return strings.Replace(guide.block(`module "control_plane"`), "\n}\n", settings, 1)
 }
 
 // writePlatform creates a repository that has only the servers.
@@ -72,7 +78,7 @@ func (a *account) joinWebAndAPI(guide, steps page, mesh string) {
 	// The team's services log to Splunk.
 	block = strings.Replace(block, mesh, fmt.Sprintf("merge(%s, { sidecar_log_group = %[1]s.log_group })", mesh), 1)
 	a.write("shop/mesh.tf", block+entriesBegin+steps.block(`file("web.json")`)+"  }\n}\n")
-	a.write(servicesFile, "owner: shop\nservices:\n"+steps.block("calls: [api]"))
+	a.write(servicesFile, "owner: shop\nservices:\n"+steps.block("calls: [api]")+"  developers: { calls: [web] }\n")
 	a.write("shop/mesh/proxy-defaults.hcl", "Kind = \"proxy-defaults\"\nName = \"global\"\nConfig = { cloudwatch_metrics = true }\n")
 
 	for _, name := range []string{"api", "web"} {

@@ -44,20 +44,20 @@ module "control_plane" {
   admins               = var.admins
   operators            = var.operators
   viewers              = var.viewers
+  call_as              = { for arn in module.control_plane.admins : arn => ["developers"] if var.demo }
   deletion_protection  = var.deletion_protection
   permissions_boundary = var.permissions_boundary
 }
 
 module "services" {
-  source                 = "./services"
-  enabled                = var.demo
-  mesh                   = module.control_plane.mesh
-  servers_security_group = module.control_plane.security_group
-  image                  = "${local.images}/${var.image_prefix}lictor:${var.release}"
-  cluster                = module.cluster.arn
-  vpc                    = local.vpc
-  subnets                = local.subnets
-  assign_public_ip       = local.assign_public_ip
+  source           = "./services"
+  enabled          = var.demo
+  mesh             = module.control_plane.mesh
+  image            = "${local.images}/${var.image_prefix}lictor:${var.release}"
+  cluster          = module.cluster.arn
+  vpc              = local.vpc
+  subnets          = local.subnets
+  assign_public_ip = local.assign_public_ip
 }
 
 output "mesh" {

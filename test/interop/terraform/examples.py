@@ -24,7 +24,7 @@ class Released(flow.Example):
         self.network()
 
     def upgrade(self) -> None:
-        """Only task definitions are replaced, and the demo keeps its names in the mesh."""
+        """Only task definitions are replaced, only the rule for port 9090 is deleted, and the demo keeps its names in the mesh."""
         self.init()
         self.terraform(self.label + ": applied", "apply", "-auto-approve")
         names = self.mesh_names()
@@ -33,7 +33,7 @@ class Released(flow.Example):
         self.terraform(self.label + ": planned the upgrade", "plan", "-out=plan")
         changes = json.loads(self.run("terraform", "show", "-json", "plan"))["resource_changes"]
         deleted = {r["address"] for r in changes if "delete" in r["change"]["actions"] and r["type"] != "aws_ecs_task_definition"}
-        assert not deleted, deleted
+        assert deleted == {"module.services.aws_vpc_security_group_ingress_rule.operators[0]"}, deleted
         self.terraform(self.label + ": upgraded", "apply", "plan")
         self.terraform(self.label + ": no change", "plan", "-detailed-exitcode")
 

@@ -234,7 +234,7 @@ class Example(Directory):
         self.no_way_past_intentions("private")
 
     def no_way_past_intentions(self, cluster):
-        """Other tasks reach only proxies, servers also reach web for lictor connect, and no network reaches a service."""
+        """Other tasks and the servers reach only proxies, and no network reaches a service."""
         ecs, ec2 = self.aws("ecs"), self.aws("ec2")
         groups = {s["serviceName"]: s["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"]
                   for s in ecs.describe_services(cluster=cluster, services=["private", "private-demo-web", "private-demo-api"])["services"]}
@@ -242,8 +242,8 @@ class Example(Directory):
         servers, = ec2.describe_security_groups(GroupIds=groups["private"])["SecurityGroups"]
         assert peers(shared["IpPermissionsEgress"]) == {(20000, 20000, shared["GroupId"]), *((p, p, servers["GroupId"]) for p in (8501, 8503))}, shared
         assert peers(servers["IpPermissions"]) >= {(p, p, shared["GroupId"]) for p in (8501, 8503)}, servers
-        proxies, operators = (20000, 20000, shared["GroupId"]), (9090, 9090, groups["private"][0])
-        for service, want in ("private-demo-api", {proxies}), ("private-demo-web", {proxies, operators}):
+        want = {(20000, 20000, shared["GroupId"]), (20000, 20000, servers["GroupId"])}
+        for service in "private-demo-api", "private-demo-web":
             rules = [r for g in ec2.describe_security_groups(GroupIds=groups[service])["SecurityGroups"] for r in g["IpPermissions"]]
             assert peers(rules) == want, (service, rules)
 
@@ -401,7 +401,7 @@ provider "aws" {
                 flags += ["-server-id=lictor.%s.123456789012.lictor" % ecs.meta.region_name, "-service=" + demo, "-sidecar-log-group=/ecs/lictor/tasks"]
                 application = {
                     "name": demo, "image": IMAGES + "lictor:0.7.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
-                    "command": ["-name", demo, "-upstream", "api=127.0.0.1:1234", "0.0.0.0:9090" if upstreams else "127.0.0.1:9090"],
+                    "command": ["-name", demo, "-upstream", "api=127.0.0.1:1234", "127.0.0.1:9090"],
                     "healthCheck": {"command": ["CMD", "consul-ecs", "net-dial", "127.0.0.1:9090"], "interval": 10, "timeout": 5, "retries": 3}}
                 text = self.run("lictor", "task-definition", "-kind=sidecar", "-proxy=envoy", *flags, *upstreams, "-", given=json.dumps({
                     "family": family, "cpu": "256", "memory": "512", "containerDefinitions": [application]}))

@@ -6,7 +6,7 @@ locals {
     essential    = true
     portMappings = [{ containerPort = 9090 }]
     entryPoint   = ["lictor", "demo-service"]
-    command      = ["-name", var.name, "-upstream", "api=127.0.0.1:1234", var.address]
+    command      = ["-name", var.name, "-upstream", "api=127.0.0.1:1234", "127.0.0.1:9090"]
     healthCheck  = { command = ["CMD", "consul-ecs", "net-dial", "127.0.0.1:9090"], interval = 10, timeout = 5, retries = 3 }
     logConfiguration = {
       logDriver = "awslogs"

@@ -18,11 +18,6 @@ variable "image" {
   type        = string
 }
 
-variable "address" {
-  description = "Address at which the application listens."
-  type        = string
-}
-
 variable "upstreams" {
   description = "Services that the application calls on localhost."
   type        = list(string)

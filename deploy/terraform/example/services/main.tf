@@ -1,27 +1,23 @@
-# demo-web, which calls demo-api. The only way to demo-api is its proxy, which enforces intentions.
+# demo-web, which calls demo-api. The only way to either is its proxy, which enforces intentions.
 locals {
   # Without a prefix the demo would get the calls and the intentions of a team's own web and api. A state from before the tag keeps
   # those names, for which it has intentions.
   prefix = try(aws_security_group.outbound.tags["lictor:demo-prefix"], "")
 
-  services = {
-    api = { upstreams = [], address = "127.0.0.1:9090", groups = [] }
-    web = { upstreams = ["${local.prefix}api:1234"], address = "0.0.0.0:9090", groups = aws_security_group.web[*].id }
-  }
+  upstreams = { api = [], web = ["${local.prefix}api:1234"] }
 }
 
 module "service" {
-  for_each         = { for key, service in local.services : key => service if var.enabled }
+  for_each         = { for key, upstreams in local.upstreams : key => upstreams if var.enabled }
   source           = "../service"
   mesh             = var.mesh
   name             = "${local.prefix}${each.key}"
   ecs_name         = "${var.mesh.cluster}-demo-${each.key}" # a family spans the region
   image            = var.image
-  address          = each.value.address
-  upstreams        = each.value.upstreams
+  upstreams        = each.value
   cluster          = var.cluster
   subnets          = var.subnets
-  security_groups  = concat([aws_security_group.outbound.id], each.value.groups)
+  security_groups  = [aws_security_group.outbound.id]
   assign_public_ip = var.assign_public_ip
 }
 
@@ -46,23 +42,14 @@ resource "aws_vpc_security_group_egress_rule" "all" {
   ip_protocol       = "-1"
 }
 
+# In a state of 0.7.0, the tasks of demo-web have this group. Without this block, Terraform would delete the group before it updates the
+# service, and wait until its timeout for the tasks to release it.
 resource "aws_security_group" "web" {
-  #checkov:skip=CKV2_AWS_5:The module service attaches it.
+  #checkov:skip=CKV2_AWS_5:Only the tasks of 0.7.0 have it.
   count       = var.enabled ? 1 : 0
   name_prefix = "mesh-web-"
   description = "The entry to the example"
   vpc_id      = var.vpc
-}
-
-# The tunnel of lictor connect -service demo-web ends in a server's task.
-resource "aws_vpc_security_group_ingress_rule" "operators" {
-  count                        = var.enabled ? 1 : 0
-  description                  = "lictor connect"
-  security_group_id            = aws_security_group.web[0].id
-  referenced_security_group_id = var.servers_security_group
-  from_port                    = 9090
-  to_port                      = 9090
-  ip_protocol                  = "tcp"
 }
 
 output "security_groups" {

@@ -8,11 +8,6 @@ variable "mesh" {
   type        = any
 }
 
-variable "servers_security_group" {
-  description = "ID of the servers' security group."
-  type        = string
-}
-
 variable "image" {
   description = "The lictor image, which has the demo service."
   type        = string
