@@ -5,6 +5,7 @@ package access
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/model/acl"
@@ -88,6 +89,15 @@ func (c Condition) String() string {
 		return "not (" + c.Selector + ")"
 	}
 	return "(" + c.Selector + ")"
+}
+
+// DescribeConditions returns conditions that all have to hold, for people.
+func DescribeConditions(all []Condition) string {
+	texts := make([]string, len(all))
+	for i, c := range all {
+		texts[i] = c.String()
+	}
+	return strings.Join(texts, " and ")
 }
 
 // Derive returns the access and the drift. It fails if a stored object cannot be parsed.

@@ -36,9 +36,10 @@ func CallAsRules(s tenancy.Scope, name string) string {
 	return nest("partition", s.Partition, nest("namespace", s.Namespace, labelledRule("caller", name, Write)))
 }
 
-// CallerRules returns the rules of the built-in role caller: the reads that the tasks of a partition have.
+// CallerRules returns the rules of the built-in role caller: the reads that the tasks of a partition have, without secrets.
 func CallerRules(partition string) string {
-	return nest("partition", partition, nest("namespace_prefix", "", prefixRule("node", Read)+prefixRule("service", Read)))
+	return unlabelledRule("secrets", Deny) +
+		nest("partition", partition, nest("namespace_prefix", "", prefixRule("node", Read)+prefixRule("service", Read)))
 }
 
 // roleRules returns the reads that the roles share, with further rules for every namespace.

@@ -129,7 +129,8 @@ var (
 		Code: "task-role-writes-too-much", Severity: Error,
 		What: "is a task's role, and can log in with {method} to get {permissions}",
 		Remedy: "give each service, person, pipeline and controller a role of its own; " +
-			"then remove this one from admins, operators, namespace_operators, controllers or that auth method, and list it for one service",
+			"then remove this one from admins, operators, namespace_operators, call_as, controllers or that auth method, " +
+			"and list it for one service",
 	})
 	TaskAccessUnknown = defineReview(Definition{
 		Code: "task-access-unknown", Severity: Skipped, Unknown: true,

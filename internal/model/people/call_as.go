@@ -79,7 +79,7 @@ func CallNameOf(role string) (CallName, bool) {
 // CallerIn returns the built-in role that reads the catalog of a partition, as its tasks do. Those who have only names get it.
 //
 // These reads are no part of a name's role: rules for one partition take precedence over rules for all, so they would take the
-// writes from an operator or admin who has the name.
+// writes from an operator or admin who has the name. Its rule secrets = "deny" would limit an admin too.
 func CallerIn(partition string) string { return callerPrefix + partition }
 
 // callerPartition is the inverse of CallerIn.

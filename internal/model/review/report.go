@@ -23,9 +23,19 @@ type Report struct {
 	Advice     []Advice  // rules about paths that a request can bypass
 
 	Access        []access.Entry     `json:",omitempty"` // who can obtain which access
+	Callers       []Caller           `json:",omitempty"` // who may call which services through the servers' relay
 	Privileges    []access.Privilege `json:",omitempty"` // what a task would get with a role that the servers do not know as a task's
 	TaskRoles     []string           `json:",omitempty"` // ARNs of roles that auth methods for tasks name, or have admitted in 7 days
 	RevokedPeople []string           `json:",omitempty"` // names under which no login succeeds, whatever Access has for their role
+}
+
+// Caller is a name that the rule `caller` grants, as the setting `call_as` does.
+type Caller struct {
+	Name      string   // [[partition/]namespace/]name; a final `*` stands for the other names with that beginning
+	Who       []string // as in Access
+	Service   bool     `json:",omitempty"` // a registered or listed service has the name, so Who may call whatever it may
+	Calls     []string // the services whose intentions allow the name; `*` stands for those without intentions of their own
+	ByRequest []string `json:",omitempty"` // the services whose intentions decide about each request, by their Permissions
 }
 
 // Advice is a finding that belongs to no line, and changes no status or exit code.

@@ -91,6 +91,9 @@ func (w People) grants() (people.Grants, error) {
 		}
 	}
 	for _, arn := range slices.Sorted(maps.Keys(w.CallAs)) {
+		if _, invalid := people.ParseARN(people.SplitARNs(arn)[0]); invalid != nil { // first, for a map from names to ARNs
+			return nil, fmt.Errorf("call_as: %w", invalid)
+		}
 		if len(w.CallAs[arn]) == 0 {
 			return nil, fmt.Errorf(`call_as: %q has no name: list one, such as ["developers"], or remove the entry`, arn)
 		}

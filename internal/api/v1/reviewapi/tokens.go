@@ -39,6 +39,9 @@ func (r *request) checkTokens(ctx context.Context) error {
 		return err
 	}
 	r.checkAccess(facts)
+	if err := r.listCallers(facts); err != nil {
+		return err
+	}
 
 	emergency, unconfirmed := r.identifyManagement(facts.Tokens)
 	var servers, others []*acl.Token

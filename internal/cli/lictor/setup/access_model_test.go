@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/model/access"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/model/taskrole"
@@ -61,7 +62,7 @@ func TestReview_EqualsLogins(t *testing.T) {
 		for _, role := range r.roles {
 			r.compareLogin(report, role, pick(r.Rand, serviceMethod, serviceMethod, pick(r.Rand, accessMethods...)))
 		}
-		for _, role := range r.roles[:4] {
+		for _, role := range r.roles[:5] {
 			r.compareLogin(report, role, people.Method)
 		}
 		r.compareTokens(report)
@@ -70,15 +71,15 @@ func TestReview_EqualsLogins(t *testing.T) {
 		}
 	}
 	t.Log("REPORT: the review's access beside real logins:", r.counts)
-	if r.counts["logins"] == 0 || r.counts["denied logins"] == 0 || r.counts["cases"] == 0 {
-		t.Errorf("compared %v, want logins, denied logins and cases", r.counts)
+	if r.counts["logins"] == 0 || r.counts["denied logins"] == 0 || r.counts["cases"] == 0 || r.counts["names"] == 0 {
+		t.Errorf("compared %v, want logins, denied logins, cases and names", r.counts)
 	}
 }
 
 func newAccessRun(t *testing.T, seed uint64) *accessRun {
 	random := rand.New(rand.NewPCG(seed, 0))
 	var roles []awslocal.Role
-	for i, name := range strings.Fields("Viewers Operators Admins Shop controller web shared cart pay edge job") {
+	for i, name := range strings.Fields("Viewers Operators Admins Shop Dev controller web shared cart pay edge job") {
 		roles = append(roles, awslocal.Role{
 			Name: name, Path: pick(random, "/", "/consul-ecs/"), ID: fmt.Sprintf("AROA%017d", i),
 			Tags: map[string]string{
@@ -101,6 +102,7 @@ func newAccessRun(t *testing.T, seed uint64) *accessRun {
 	}
 	r.file["roles"] = roleList{demoRoles + "web": {"web"}, demoRoles + "shared": {"api.shop", "mesh-gateway:db.shop"}}
 	r.file["client_agent_roles"] = []string{demoRoles + "web", demoRoles + "shared"}
+	r.file["call_as"] = roleList{demoRoles + "Dev": {"api", "shop/ab"}, demoRoles + "Operators": {"web"}, demoRoles + "Admins": {"shop/api"}}
 	r.setup(r.file, "-yes")
 	return r
 }
@@ -120,7 +122,8 @@ func (r *accessRun) rules(namespace string) string {
 	level := func() string { return pick(r.Rand, "read", "write", "write", "deny") }
 	label := func() string { return pick(r.Rand, `_prefix ""`, `_prefix "a"`, ` "api"`, ` "Web"`) }
 	inner := func() string {
-		return fmt.Sprintf("service%s { policy = %q %s }\nkey%s { policy = %q }\n%s = %q\n", label(), level(),
+		caller := pick(r.Rand, "", fmt.Sprintf("caller%s { policy = %q }\n", label(), level()))
+		return caller + fmt.Sprintf("service%s { policy = %q %s }\nkey%s { policy = %q }\n%s = %q\n", label(), level(),
 			pick(r.Rand, "", `intentions = "write"`), label(), pick(r.Rand, level(), "list"), pick(r.Rand, "acl", "routing"), level())
 	}
 	if namespace != "default" {
@@ -209,6 +212,7 @@ func (r *accessRun) isWho(who string, role awslocal.Role) bool {
 type reading struct {
 	access.Entry // with the cases that apply
 	values       *strings.Replacer
+	callers      []review.Caller
 }
 
 // read returns the access of a role by the review, nil if it gets no token.
@@ -231,7 +235,7 @@ func (r *accessRun) read(report review.Report, role awslocal.Role, method, sessi
 		}
 		e.Cases = slices.DeleteFunc(slices.Clone(e.Cases), func(c access.Case) bool { return slices.ContainsFunc(c.If, fails) })
 		if len(e.Links)+len(e.Cases) > 0 && !slices.ContainsFunc(e.Cases, func(c access.Case) bool { return c.Denied }) {
-			return &reading{e, values}
+			return &reading{e, values, report.Callers}
 		}
 	}
 	return nil
@@ -272,7 +276,7 @@ func (r *accessRun) compareTokens(report review.Report) {
 		if i < 0 {
 			r.t.Fatalf("SAFETY: the review lacks the token %s", token.AccessorID)
 		}
-		r.compare(token, &reading{report.Access[i], strings.NewReplacer()})
+		r.compare(token, &reading{report.Access[i], strings.NewReplacer(), report.Callers})
 	}
 }
 
@@ -324,6 +328,12 @@ func (r *accessRun) compare(token *api.ACLToken, want *reading) {
 		for _, got := range r.authorize(token, scope) {
 			printed := slices.ContainsFunc(lists, func(list []access.Permission) bool { return want.allows(list, scope, got.AuthorizeRequest) })
 			r.counts["decisions"]++
+			if got.Allow && got.Resource == "caller" && got.Access == "write" {
+				r.counts["names"]++
+				if name := (configentry.Service{Name: got.Segment, Scope: scope}); !want.listsCaller(name.String()) {
+					r.t.Errorf("SAFETY: %q may call as %s, but the review has %+v", want.Who, name, want.callers)
+				}
+			}
 			if printed && !got.Allow && len(lists) > 1 {
 				r.counts["overridden by another case"]++
 			} else if printed != got.Allow {
@@ -332,6 +342,15 @@ func (r *accessRun) compare(token *api.ACLToken, want *reading) {
 			}
 		}
 	}
+}
+
+// listsCaller reports whether the review's list of callers has the entry's principals under a name.
+func (w *reading) listsCaller(name string) bool {
+	return slices.ContainsFunc(w.callers, func(c review.Caller) bool {
+		prefix, wildcard := strings.CutSuffix(c.Name, "*")
+		hasWho := slices.ContainsFunc(c.Who, func(who string) bool { return strings.HasPrefix(who, w.Who[0]) })
+		return hasWho && (c.Name == name || wildcard && strings.HasPrefix(name, prefix))
+	})
 }
 
 func (w *reading) allows(list []access.Permission, scope tenancy.Scope, req aclapi.AuthorizeRequest) (allowed bool) {
@@ -356,7 +375,7 @@ func (r *accessRun) authorize(token *api.ACLToken, scope tenancy.Scope) (decisio
 	services := strings.Fields("api api-sidecar-proxy ab web db cart pay t-cart other")
 	segments := map[string][]string{
 		"service": services, "intention": services, "node": {"n1", "api", "ab", "web"}, "key": {"api", "ab", "Web", "web"},
-		"controller": {ecsARN},
+		"controller": {ecsARN}, "caller": {"api", "ab", "web"},
 	}
 	requests := []aclapi.AuthorizeRequest{{Resource: "key", Access: "list", Segment: "ab"}}
 	for _, word := range slices.DeleteFunc(acl.ResourceWords(), func(word string) bool { return word == "secrets" }) {

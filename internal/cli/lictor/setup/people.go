@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
@@ -79,6 +81,9 @@ func (f *SetupFile) warnOfPeople(ctx context.Context, env *command.Env, c *licto
 		command.Fprintf(env.Err, "Warning: %s\n", warning)
 	}
 	for _, role := range f.people().Resources().Roles {
+		if name, ok := people.CallNameOf(role.Name); ok {
+			f.warnOfService(ctx, env, client, name)
+		}
 		s, scoped := people.ScopeOf(role.Name)
 		if !scoped {
 			continue
@@ -90,6 +95,47 @@ func (f *SetupFile) warnOfPeople(ctx context.Context, env *command.Env, c *licto
 		}
 	}
 	return nil
+}
+
+// warnOfService reports a name of call_as that a service has too.
+func (f *SetupFile) warnOfService(ctx context.Context, env *command.Env, client *api.Client, name people.CallName) {
+	found, err := f.isService(ctx, client, name)
+	if err != nil {
+		command.Fprintf(env.Err, "Warning: call_as: cannot check whether %s is also the name of a service: %v\n", name, err)
+	} else if found {
+		command.Fprintf(env.Err, "Warning: call_as: %s is also the name of a service, so these people may call whatever it may, "+
+			"and look like it to those that they call\n", name)
+	}
+}
+
+// isService reports whether a name is registered, or listed for a task role in the file or in an auth method.
+func (f *SetupFile) isService(ctx context.Context, client *api.Client, name people.CallName) (bool, error) {
+	var listed []taskrole.Entry
+	if name.Partition == cmp.Or(f.Partition, tenancy.DefaultName) {
+		policy, err := taskrole.NewPolicy(nil, map[string]taskrole.Trust{owner: f.trust()})
+		if err != nil {
+			return false, err
+		}
+		listed = policy.Entries()
+	}
+	in := (&api.QueryOptions{Partition: name.Partition, Namespace: tenancy.DefaultName}).WithContext(ctx)
+	method, _, err := client.ACL().AuthMethodRead(f.Names.ServiceMethod, in)
+	if err != nil && !aclsetup.IsMissing(err) {
+		return false, err
+	}
+	if method != nil {
+		listed = append(listed, taskrole.ListedIn(method.Config)...)
+	}
+	isName := func(s taskrole.Service) bool { return s == taskrole.NewService(name.Name, name.Namespace, s.Gateway) }
+	for _, entry := range listed {
+		if slices.ContainsFunc(entry.Services, isName) {
+			return true, nil
+		}
+	}
+
+	in.Namespace = name.Namespace
+	instances, _, err := client.Catalog().Service(name.Name, "", in)
+	return len(instances) > 0, err
 }
 
 func (f *SetupFile) terraformPeople(block func(kind, name string, lines ...string)) {

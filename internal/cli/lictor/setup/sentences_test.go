@@ -177,8 +177,8 @@ func (r *sentenceRun) taskRole() string {
 
 // addPerson gives the role of a task a second use in the file.
 func (r *sentenceRun) addPerson() {
-	switch key := pick(r.Rand, "viewers", "operators", "admins", "namespace_operators", "controllers"); key {
-	case "namespace_operators":
+	switch key := pick(r.Rand, "viewers", "operators", "admins", "namespace_operators", "call_as", "controllers"); key {
+	case "namespace_operators", "call_as":
 		r.file[key] = roleList{r.taskRole(): {"shop"}}
 	case "controllers":
 		r.file[key] = []object{{"role": r.taskRole(), "cluster": ecsARN}}

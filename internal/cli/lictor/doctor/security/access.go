@@ -43,6 +43,7 @@ func (c Config) showAccess(report *review.Report) {
 		}
 	}
 	command.Fprintf(out, "\n")
+	c.showCallers(report.Callers)
 }
 
 func (c Config) showEntry(e access.Entry) {
@@ -52,7 +53,7 @@ func (c Config) showEntry(e access.Entry) {
 	}
 	head := "in " + e.Scope.String()
 	if len(e.If) > 0 {
-		head += " if " + conditions(e.If)
+		head += " if " + access.DescribeConditions(e.If)
 	}
 	if e.Lifetime != "" {
 		head += ", lifetime " + e.Lifetime
@@ -66,17 +67,37 @@ func (c Config) showEntry(e access.Entry) {
 	show(head, e.Links, e.Permissions)
 	for _, c := range e.Cases {
 		if c.Denied {
-			command.Fprintf(out, "    denied if %s\n", conditions(c.If))
+			command.Fprintf(out, "    denied if %s\n", access.DescribeConditions(c.If))
 			continue
 		}
-		show("also if "+conditions(c.If), c.Links, c.Permissions)
+		show("also if "+access.DescribeConditions(c.If), c.Links, c.Permissions)
 	}
 }
 
-func conditions(all []access.Condition) string {
-	texts := make([]string, len(all))
-	for i, c := range all {
-		texts[i] = c.String()
+// showCallers prints who may call which services through the servers' relay.
+func (c Config) showCallers(callers []review.Caller) {
+	if len(callers) == 0 {
+		return
 	}
-	return strings.Join(texts, " and ")
+	out := c.Env.Out
+	command.Fprintf(out, "Who may call services through the servers. A destination * stands for those without intentions of their own.\n")
+	for _, caller := range callers {
+		command.Fprintf(out, "\nAs %s\n", caller.Name)
+		for _, who := range caller.Who {
+			command.Fprintf(out, "  %s\n", who)
+		}
+		if caller.Service {
+			command.Fprintf(out, "    this is also the name of a service: they may call whatever it may, and look like it to those that they call\n")
+		}
+		if len(caller.Calls) > 0 {
+			command.Fprintf(out, "    may call %s\n", strings.Join(caller.Calls, ", "))
+		}
+		if len(caller.ByRequest) > 0 {
+			command.Fprintf(out, "    may send the requests that Permissions allow to %s\n", strings.Join(caller.ByRequest, ", "))
+		}
+		if len(caller.Calls)+len(caller.ByRequest) == 0 {
+			command.Fprintf(out, "    no intention allows a call\n")
+		}
+	}
+	command.Fprintf(out, "\n")
 }

@@ -51,7 +51,7 @@ func Show(f *facts.Facts, c Config) error {
 		out.SetEscapeHTML(false)
 		err = out.Encode(map[string]any{
 			"Status": worst, "Datacenter": report.Datacenter, "Time": report.Time, "Partitions": append([]string{}, report.Partitions...),
-			"Lines": report.Lines, "Manual": review.Manual(), "Access": report.Access,
+			"Lines": report.Lines, "Manual": review.Manual(), "Access": report.Access, "Callers": append([]review.Caller{}, report.Callers...),
 			"RevokedPeople": append([]string{}, report.RevokedPeople...), "Advice": report.Advice,
 		})
 	} else {
