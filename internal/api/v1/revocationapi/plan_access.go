@@ -27,6 +27,10 @@ var obtainable = []struct {
 	needs []acl.Permission // any of them
 	revocation.Exposure
 }{
+	{[]acl.Permission{acl.CallerWrite}, revocation.Exposure{
+		What:   "a certificate of a name in call_as, which the servers' relay no longer accepts from them, but which works inside the VPC",
+		Remedy: "it expires within an hour; to end it sooner, run lictor revoke -force -service NAME with its -partition and -namespace",
+	}},
 	{[]acl.Permission{acl.MeshWrite, acl.OperatorWrite, acl.NodeWrite}, revocation.Exposure{
 		What: "certificates of mesh gateways and client agents", Remedy: replaceRoot,
 	}},
