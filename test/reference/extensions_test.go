@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/mesh/taskaddress"
 	"github.com/lictor/lictor/internal/mesh/taskowner"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
@@ -45,7 +46,7 @@ type extension struct {
 	methods, path        string // methods are separated by "|"
 	summary, description string
 	query                []parameter
-	request, response    any               // values of the types of the bodies; request is nil without a body
+	request, response    any               // values of the types of the bodies; request is nil without a body, response for raw bytes
 	statuses             map[string]string // other statuses that have the response as their body
 	stream               bool              // the response has a JSON object on each line
 }
@@ -475,6 +476,23 @@ var extensions = []extension{
 		description: "Replaces the addresses of this cluster's tasks. The leader keeps them in memory, and adds the owner to the " +
 			"observed callers and destinations that have no sidecar.",
 		request: taskowner.Report{}, response: taskowner.Result{},
+	},
+	{
+		methods: "PUT", path: "/v1/controller/sidecars/{cluster...}", summary: "Report the sidecars of an ECS cluster",
+		description: "Replaces the addresses at which ECS has this cluster's sidecars. The leader keeps them in memory for two " +
+			"minutes, and the servers relay calls to no others.",
+		request: taskaddress.Report{}, response: true,
+	},
+	{
+		methods: "CONNECT", path: "/v1/connect/relay/{caller}", summary: "Relay a connection to a sidecar",
+		description: "Connects to port 20000 of a task, if an intention allows the caller and the controller has reported the task's " +
+			"address. After status 200 the connection carries the bytes of mutual TLS, until either side closes it, or the token or " +
+			"the intention is gone. It needs a server, and HTTP/1.1. `lictor run` uses it.",
+		query: []parameter{
+			{name: "node", description: "The node of the sidecar.", required: true},
+			{name: "id", description: "The service ID of the sidecar.", required: true},
+			{name: "instance-ns", description: "The namespace of the sidecar. Default: that of the caller."},
+		},
 	},
 	{
 		methods: "GET", path: "/v1/connect/deployments", summary: "List deployments",

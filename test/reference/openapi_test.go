@@ -87,7 +87,8 @@ func openAPI(t *testing.T) string {
 			if paths[name] == nil {
 				paths[name] = object{}
 			}
-			paths[name][strings.ToLower(r.Method)] = s.operation(r, e)
+			key := strings.Replace(strings.ToLower(r.Method), "connect", "x-connect", 1) // OpenAPI 3.0 lacks that method
+			paths[name][key] = s.operation(r, e)
 		}
 	}
 	return indented(t, object{
@@ -138,6 +139,7 @@ var pathParameters = map[string]string{
 	"service": "The name of the service.", "address": "An IP address.", "accessor": "The accessor ID of the token.",
 	"cluster":   "The ARN of an ECS cluster.",
 	"person":    "The name of a person, as in the audit log.",
+	"caller":    "The service name under which the token calls.",
 	"task":      "The ID or ARN of an ECS task.",
 	"policy_id": "The ID of the policy.", "login": "The ID of the denied login.", "auth_method": "The name of the auth method.",
 }
@@ -170,7 +172,10 @@ func (s *schemas) operation(r httpserver.Route, e *extension) object {
 	if e.stream {
 		mediaType = "application/x-ndjson"
 	}
-	body := content(mediaType, s.of(reflect.TypeOf(e.response)))
+	body := content("application/octet-stream", object{"type": "string", "format": "binary"})
+	if e.response != nil {
+		body = content(mediaType, s.of(reflect.TypeOf(e.response)))
+	}
 	responses := object{"200": object{"description": "Success.", "content": body}, "default": object{"$ref": "#/components/responses/Error"}}
 	for status, description := range e.statuses {
 		responses[status] = object{"description": description, "content": body}

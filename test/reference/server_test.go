@@ -110,6 +110,7 @@ func TestServer_MatchesReference(t *testing.T) {
 	c.check("PUT", "/v1/controller/targets/"+ecsCluster, object{"Services": []object{{"ECSService": "web", "Desired": 2}}})
 	c.check("PUT", "/v1/controller/services/"+ecsCluster, object{"Services": []object{{"Name": "web", "Desired": 2}}})
 	c.check("PUT", "/v1/controller/addresses/"+ecsCluster, object{"Tasks": []object{{"Address": "127.0.0.9", "Group": "family:job"}}})
+	c.check("PUT", "/v1/controller/sidecars/"+ecsCluster, object{"Tasks": object{strings.Repeat("a", 32): "127.0.0.9:20000"}})
 	c.check("GET", "/v1/connect/deployments", nil)
 	c.check("GET", "/v1/connect/deployments/web", nil)
 	if status, text := c.send("GET", "/v1/connect/envoy/web", nil); status != http.StatusNotFound {

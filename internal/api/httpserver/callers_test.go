@@ -370,6 +370,7 @@ var expectations = []expectation{
 	{row: "GET /internal/connect/envoy", answers: sameForAll("200 null$")},
 	{row: "GET /v1/operator/security", answers: only(`200 {"Datacenter":"dc1"`)},
 	{row: "GET /internal/security", answers: sameForAll(`200 {"Name":"n1"`)},
+	{row: "POST /internal/connect/sidecar", body: `{}`, answers: sameForAll(`200 {"Reported":false,"Address":""}`)},
 	{row: "POST /internal/acl/people", body: `[]`, answers: sameForAll(`200 true`)},
 	{row: "POST /internal/acl/last-uses", body: `[]`, answers: sameForAll(`200 true`)},
 	{row: "GET /internal/attention", answers: sameForAll(`200 {"Records":`)},
@@ -479,7 +480,7 @@ func (c *fixture) fill() {
 		"{accessor}", token, "{policy_id}", policy, "{policy_name...}", "p", "{role_id}", role, "{role_name}", "r",
 		"{auth_method}", "m", "{login}", login, "{binding_rule}", rule, "{template_name...}", "builtin/dns", "{namespace}", "gone",
 		"{partition}", "gone", "{kind}", "agent", "{addr}", "127.0.0.1", "{node}", "web1", "{peering}", "nobody",
-		"{node...}", "web1", "{service...}", "web", "{gateway...}", "gw", "{state}", "any", "{profile}", "heap",
+		"{node...}", "web1", "{service...}", "web", "{caller}", "web", "{gateway...}", "gw", "{state}", "any", "{profile}", "heap",
 		"{cluster...}", "arn:aws:ecs:us-west-2:111122223333:cluster/a", "{person...}", "eve", "{task...}", strings.Repeat("a", 32))...)
 	c.objects = strings.NewReplacer(append(ids, "<token>", token, "<policy>", policy, "<role>", role, "<rule>", rule, "<login>", login, "<session>", session, "<intention>", intention.ID)...)
 }

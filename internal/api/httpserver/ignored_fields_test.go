@@ -91,8 +91,8 @@ var usesWholeBody = []string{
 	"connect.ca.rotation.change", "connect.revocation.person", "connect.revocation.service", "connect.revocation.task",
 	"connect.silence.set",
 	"controller.addresses.report", "controller.deployments.report", "controller.load_balancers.report", "controller.namespace.create",
-	"controller.node.create", "controller.services.report", "controller.targets.report", "controller.task.delete",
-	"coordinate.update", "discovery_chain.read",
+	"controller.node.create", "controller.services.report", "controller.sidecars.report", "controller.targets.report",
+	"controller.task.delete", "coordinate.update", "discovery_chain.read",
 	"intention.mode.write", "keyring.install", "keyring.remove", "keyring.use", "operator.audit_hash", "operator.backup.report",
 	"operator.controller_status.set", "operator.import_status.set", "snapshot.plan", "snapshot.restore",
 }

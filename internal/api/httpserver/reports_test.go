@@ -36,6 +36,7 @@ func TestReports_UnknownFields(t *testing.T) {
 		"PUT /v1/controller/targets/" + cluster:        `{@,"Services":[{@,"ECSService":"web"}]}`,
 		"PUT /v1/controller/services/" + cluster:       `{@,"Services":[{@,"Name":"web"}]}`,
 		"PUT /v1/controller/addresses/" + cluster:      `{@,"Tasks":[{@,"Address":"127.0.0.1","Group":"service:web"}]}`,
+		"PUT /v1/controller/sidecars/" + cluster:       `{@,"Tasks":{}}`,
 	} {
 		for _, c := range []struct {
 			name, field string

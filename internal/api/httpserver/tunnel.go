@@ -6,17 +6,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/relay"
 )
 
-// ErrNoTunnel is the error for a CONNECT whose connection carries other requests too.
-var ErrNoTunnel = errs.New(errs.Invalid, "CONNECT needs HTTP/1.1, and no body")
-
-// CanTunnel reports whether Tunnel can take over the connection of r.
-func (r *Request) CanTunnel() bool { return r.ProtoMajor == 1 && r.ContentLength == 0 }
-
-// Tunnel returns the response to a CONNECT: status 200, after which use has the connection. end is called last, also if the
+// Tunnel returns the response to a CONNECT over HTTP/1: status 200, after which use has the connection. end is called last, also if the
 // response fails.
 func Tunnel(use func(client relay.Side), end func()) Stream {
 	return func(w http.ResponseWriter) {
@@ -28,12 +21,28 @@ func Tunnel(use func(client relay.Side), end func()) Stream {
 			return
 		}
 		defer conn.Close()
-		if early.Reader.Buffered() > 0 || early.Flush() != nil { // a client has to wait for the response
+		if early.Flush() != nil {
 			return
 		}
 		_ = conn.SetDeadline(time.Time{}) // fails if the connection is closed
-		use(sideOf(conn))
+		data, _ := early.Peek(early.Reader.Buffered()) // it needs no read
+		use(&earlySide{Side: sideOf(conn), data: data})
 	}
+}
+
+// earlySide begins with the data that net/http has read. Hijack sends the response before it stops reading, so a fast client causes some.
+type earlySide struct {
+	relay.Side
+	data []byte
+}
+
+// Next implements relay.Side.
+func (s *earlySide) Next() ([]byte, error) {
+	if data := s.data; len(data) > 0 {
+		s.data = nil
+		return data, nil
+	}
+	return s.Side.Next()
 }
 
 // sideOf returns a hijacked connection for the relay.

@@ -269,6 +269,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 		Backend: b, Intentions: w.API.Mesh.Intentions, Datacenter: "dc1", Catalog: w.API.Discovery.Catalog, Stale: (&operation.Changes{}).Stale,
 	}
 	w.API.Revocations.Backend, w.API.Revocations.Proxies = b, w.API.Proxies.Proxies
+	w.API.Relay.Backend = b
 	w.API.Revocations.CanSign = func(context.Context, *state.Tx) (bool, error) { return true, nil }
 	w.API.Review = reviewapi.API{
 		Backend: b, Recorder: &reviewapi.Recorder{Backend: b}, Settings: func() reviewapi.Settings { return reviewapi.Settings{} },

@@ -52,6 +52,28 @@ func signedLeaf(t testing.TB, a *caapi.LeafAnswer) *x509.Certificate {
 
 const writesWeb = `service "web" { policy = "write" }`
 
+func TestLeaf_OfCaller(t *testing.T) {
+	w := apitest.NewWorld(t)
+	w.MeshRoot()
+	const callsAsWeb = `caller "web" { policy = "write" }`
+	for _, rules := range []string{callsAsWeb, callsAsWeb + writesWeb} {
+		request := leafRequest(t, apitest.ServiceURI(tenancy.Default, "web"))
+		a := apitest.Must(w.Leafs().Sign(apitest.Ctx, w.Caller(tenancy.Default, rules), request))(t)
+		if want := w.Clock.Add(time.Hour); !a.ValidBefore.Equal(want) {
+			t.Errorf("with %s the leaf is valid until %v, want %v", rules, a.ValidBefore, want)
+		}
+	}
+
+	person := w.Caller(tenancy.Default, callsAsWeb)
+	if _, err := w.Leafs().Sign(apitest.Ctx, person, leafRequest(t, apitest.ServiceURI(tenancy.Default, "db"))); !apitest.Denied(err) {
+		t.Errorf("Sign() for another name = %v, want a denial", err)
+	}
+	shared := caapi.LeafRead{Service: "web", Scope: tenancy.Default}
+	if err := shared.Authorize(person); !apitest.Denied(err) {
+		t.Errorf("Authorize() for the agent's own key = %v, want a denial", err)
+	}
+}
+
 func TestLeaf_Sign(t *testing.T) {
 	w := apitest.NewWorld(t)
 	root := w.MeshRoot()

@@ -35,8 +35,8 @@ func (a *API) connect(r *httpserver.Request) (any, error) {
 	switch {
 	case a.Backend == nil:
 		return nil, errClientAgent
-	case !r.CanTunnel():
-		return nil, httpserver.ErrNoTunnel
+	case r.ProtoMajor != 1:
+		return nil, errs.New(errs.Invalid, "CONNECT needs HTTP/1.1")
 	}
 	c, err := a.Open(r.Context(), r.Caller, req)
 	if err != nil {

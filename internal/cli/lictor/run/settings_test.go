@@ -52,6 +52,33 @@ func TestFindServers_Precedence(t *testing.T) {
 	}
 }
 
+func TestRelays_InsideConnectOrWithFlag(t *testing.T) {
+	vpc := map[string]string{"CONSUL_HTTP_ADDR": "https://servers", "CONSUL_HTTP_TOKEN": "secret"}
+	tunnel := map[string]string{"CONSUL_HTTP_ADDR": "http://127.0.0.1:8500", "LICTOR_CONNECTED": "own"}
+	for _, tc := range []struct {
+		flags string
+		env   map[string]string
+		want  bool
+	}{
+		{env: vpc},
+		{flags: "-relay", env: vpc, want: true},
+		{env: tunnel, want: true},
+		{flags: "-http-addr http://127.0.0.1:8500", env: tunnel, want: true},
+		{flags: "-http-addr https://servers", env: tunnel},
+		{flags: "-config lictor.json", env: tunnel},
+	} {
+		var o options
+		fs := flag.NewFlagSet("run", flag.ContinueOnError)
+		o.register(fs)
+		if err := fs.Parse(strings.Fields(tc.flags)); err != nil {
+			t.Fatal(err)
+		}
+		if got := o.relays(&command.Env{Getenv: func(name string) string { return tc.env[name] }}); got != tc.want {
+			t.Errorf("relays() with %q and %v = %v, want %v", tc.flags, tc.env, got, tc.want)
+		}
+	}
+}
+
 // Each case ends before the search for credentials, since no address is set.
 func TestRun_BadInput(t *testing.T) {
 	t.Chdir(t.TempDir())
@@ -65,6 +92,8 @@ func TestRun_BadInput(t *testing.T) {
 		{flags: "-service a -upstream api:1234 -timeout 0", want: "-timeout must be positive"},
 		{flags: "-service a -upstream api:1234 ./missing", want: "cannot run the program"},
 		{flags: "-service a -upstream api:1234", want: "terraform output -json pipeline_settings > lictor.json"},
+		{flags: "-service a -upstream api:1234 -relay", want: "-relay needs your login"},
+		{flags: "-service a -upstream api:1234 -relay -profile prod", want: "pass these flags to lictor connect or lictor login"},
 		{flags: "-service a -upstream api:1234 -config missing.json", want: "missing.json: no such file"},
 		{flags: "-service a -upstream api:1234 -config WRONG", want: "server_addr"},
 	} {
