@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -79,4 +80,37 @@ func TestUnsynced_States(t *testing.T) {
 	stop()
 	following.Wait()
 	want("after the end of the stream", webRules, "web-proxy@n1 disconnected")
+}
+
+// noServices is an agent without registrations.
+type noServices struct{ proxycfg.Services }
+
+func (noServices) Changed() <-chan struct{} { return make(chan struct{}) }
+
+func TestFollow_ProxyOfPerson(t *testing.T) {
+	w := newProxied(t)
+	w.proxies.Local = noServices{}
+	w.instance("n1", "127.0.0.1", "web", catalog.Passing)
+	token := w.Caller(tenancy.Default, `caller "web" { policy = "write" } service_prefix "" { policy = "read" }`).Token.SecretID
+	follow := func(p proxycfg.Proxy) (streams []proxycfg.SyncStatus, err error) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		err = w.proxies.Follow(ctx, p, func(catalog.Service) error { return nil }, func(*proxycfg.Snapshot) {
+			streams = apitest.Must(w.proxies.Streams(ctx))(t)
+			stop()
+		})
+		return streams, err
+	}
+
+	if streams, err := follow((&proxycfg.Request{Service: "web"}).Proxy(tenancy.Default, token)); err != nil || len(streams) > 0 {
+		t.Errorf("Follow() = %v with the streams %+v, want a snapshot and no stream to wait for", err, streams)
+	}
+	for _, p := range []proxycfg.Proxy{
+		{ID: "web-proxy", Node: "n1", Scope: tenancy.Default, Token: token},
+		(&proxycfg.Request{Service: "db"}).Proxy(tenancy.Default, token),
+	} {
+		if _, err := follow(p); !apitest.Denied(err) {
+			t.Errorf("Follow(%+v) = %v, want a denial", p, err)
+		}
+	}
 }
