@@ -16,22 +16,22 @@ const controllerMethodConfig = `{
 }`
 
 // startController runs a controller that logs in. One with a management token, or lictor setup, would change the guide's auth methods.
-func (w *world) startController(ctx context.Context) error {
+func (w *world) startController(ctx context.Context) (string, error) {
 	for _, args := range [][]string{
 		{"acl", "policy", "create", "-name", controllerName, "-rules", fmt.Sprintf(`controller %q { policy = "write" }`, clusterARN)},
 		{"acl", "auth-method", "create", "-name", controllerName, "-type", "aws-iam", "-max-token-ttl=1h", "-config", controllerMethodConfig},
 		{"acl", "binding-rule", "create", "-method", controllerName, "-bind-type", "policy", "-bind-name", controllerName},
 	} {
 		if _, err := w.tools.consul(ctx, w.operator(), append(args, "-partition", demoPartition)...); err != nil {
-			return err
+			return "", err
 		}
 	}
 	definition, err := w.defineController(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	_, err = w.tasks.Run(w.taskSpec(definition))
-	return err
+	return "it reports tasks and deployments", err
 }
 
 func (w *world) defineController(ctx context.Context) (*taskdef.Definition, error) {

@@ -24,10 +24,8 @@ const (
 
 // deployer is the state of the demonstration "Deploy a bad revision".
 type deployer struct {
-	running atomic.Bool // guards the fields below
-
-	count         int
-	hasController bool // it starts with the first deployment, so that lictor dev starts as fast without it
+	running atomic.Bool // guards count
+	count   int
 }
 
 // startBadDeployment deploys a bad revision of a service in the background, and resets demo.FaultKey afterwards.
@@ -53,12 +51,6 @@ func (w *world) startBadDeployment(ctx context.Context, client *api.Client, good
 func (w *world) deployBadRevision(ctx context.Context, client *api.Client, good *service) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, deployTimeout)
 	defer cancel()
-	if !w.deployer.hasController {
-		if err := w.startController(ctx); err != nil {
-			return "", err
-		}
-		w.deployer.hasController = true
-	}
 	w.deployer.count++
 	bad := &service{name: good.name, namespace: good.namespace, label: fmt.Sprint(good.name, "-bad-", w.deployer.count), broken: true}
 	if err := w.define(ctx, bad, "", append(w.sidecarFlags(), "-rollback")...); err != nil {

@@ -82,7 +82,7 @@ func (w *world) startECS() error {
 	}
 	w.tasks, err = taskrun.New(w.aws, taskrun.Options{
 		Dir: dir, HealthInterval: pollInterval, HealthBackoff: true, RunHealthCheck: w.runHealthCheck,
-		Images: w.processImages(), SlowFailure: len(w.own) > 0,
+		Images: w.processImages(), SlowFailure: len(w.own) > 0, Bindings: proxyBindings,
 	})
 	return err
 }
@@ -124,14 +124,15 @@ func (w *world) define(ctx context.Context, s *service, upstream string, more ..
 	name := s.name
 	s.dir = w.file("task-" + s.label)
 	s.host = "127.0.0.1"
-	if s.inContainers {
-		s.host = "0.0.0.0" // until the task has an address
-	}
 	ports, err := freeport.Take(7)
 	if err != nil {
 		return err
 	}
 	s.port, s.public, s.http, s.grpc, s.serf, s.upstream, s.admin = ports[0], ports[1], ports[2], ports[3], ports[4], ports[5], ports[6]
+	if s.inContainers {
+		s.host = "0.0.0.0" // until the task has an address
+		s.public = sidecarPort
+	}
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}

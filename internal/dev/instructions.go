@@ -194,7 +194,7 @@ Log in like a task, with the credentials of role consul-ecs/web:
   %s
   %s
 
-Log in like a person, with the AWS profile viewer, operator, team-1, admin or guest. people.hcl maps their roles:
+Log in like a person, with the AWS profile viewer, developer, operator, team-1, admin or guest. people.hcl maps their roles:
   %s
   lictor login -profile operator
   consul acl token read -self

@@ -36,6 +36,7 @@ func (w *world) startTasks(ctx context.Context) error {
 	}
 	w.report.section("Ready to try")
 	return w.report.do(ctx,
+		step{"start the controller", w.startController},
 		step{"start api", func(ctx context.Context) (string, error) { // before its callers, so that no call fails
 			defaults := &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: called.name, Protocol: "http"}
 			if _, _, err := client.ConfigEntries().Set(defaults, new(api.WriteOptions).WithContext(ctx)); err != nil {

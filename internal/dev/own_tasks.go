@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
@@ -143,12 +142,8 @@ func (w *world) runOwnTasks(ctx context.Context) error {
 		step{"register the ECS cluster's node", w.registerClusterNode},
 		step{"lictor task-definition", w.generateOwnTasks},
 		step{"start the ECS emulator", w.startOwnECS},
+		step{"start the controller", w.startController},
 	)
-	// The deployment of a service with rollback waits for the controller's reports.
-	if err == nil && slices.ContainsFunc(w.own, func(t *ownTask) bool { return t.sidecarSetting("CONSUL_ECS_ROLLBACK") == "true" }) {
-		start := func(ctx context.Context) (string, error) { return "it reports deployments", w.startController(ctx) }
-		err = w.report.do(ctx, step{"start the controller", start})
-	}
 	if err != nil {
 		return err
 	}
@@ -222,7 +217,7 @@ func (w *world) generateOwnTask(ctx context.Context, t *ownTask) error {
 		"task-definition", "-config", t.Settings, "-service", t.name,
 		"-task-role", "arn:aws:iam::" + account + ":role/consul-ecs/" + t.role(),
 		"-execution-role", "arn:aws:iam::" + account + ":role/execution",
-		"-partition", demoPartition, "-namespace", t.namespace, "-public-listener-port", strconv.Itoa(t.public), "-shutdown-delay", "0s",
+		"-partition", demoPartition, "-namespace", t.namespace, "-shutdown-delay", "0s",
 		"-server-addr", "https://" + w.https(), "-ca-secret", ca, "-https-ca-secret", ca,
 		"-login=true", "-service-method", serviceMethod, "-consul-ecs-image", "consul-ecs",
 	}, w.sidecarFlags()...)

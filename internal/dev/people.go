@@ -17,6 +17,7 @@ var profiles = []struct {
 	revokes             bool // and so has to stop the revoked task
 }{
 	{"viewer", "Viewers", "vera@example.com", false},
+	{"developer", "Developers", "dora@example.com", false},
 	{"operator", "Operators", "otto@example.com", true},
 	{"team-1", "Team1", "tina@example.com", true},
 	{"admin", "Admins", "ada@example.com", true},
@@ -24,11 +25,14 @@ var profiles = []struct {
 }
 
 const peopleSetup = `server_id = "` + clusterName + `"
-viewers   = ["` + iamPrefix + `role/Viewers"]
+viewers   = ["` + iamPrefix + `role/Viewers", "` + iamPrefix + `role/Developers"]
 operators = ["` + iamPrefix + `role/Operators"]
 admins    = ["` + iamPrefix + `role/Admins"]
 namespace_operators = {
   "` + iamPrefix + `role/Team1" = ["` + demoPartition + "/" + demoNamespace + `"]
+}
+call_as = {
+  "` + iamPrefix + `role/Developers" = ["` + demoPartition + `/default/developers"]
 }
 `
 

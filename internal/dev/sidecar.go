@@ -14,9 +14,13 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/catalog"
 )
+
+// sidecarPort is the default port of a proxy's public listener, and the only one to which the servers relay.
+const sidecarPort = 20000
 
 // registerClusterNode registers the node for tasks without a client agent, as consul-ecs controller does.
 func (w *world) registerClusterNode(ctx context.Context) (string, error) {
@@ -110,11 +114,22 @@ func checkAllCanEnter(dir string) error {
 func (s *service) adaptSidecar(c *taskdef.Container) error {
 	setVariable(c, "CONSUL_ECS_HEALTH_PORT", strconv.Itoa(s.http))
 	setVariable(c, "DP_ENVOY_ADMIN_BIND_PORT", strconv.Itoa(s.admin))
-	return setConfig(c, "127.0.0.1", "proxy", "config", "bind_address")
+	return errors.Join(setConfig(c, s.public, "proxy", "publicListenerPort"), setConfig(c, "127.0.0.1", "proxy", "config", "bind_address"))
+}
+
+// proxyBindings presents the port of a sidecar that shares this machine's network as the host port of sidecarPort.
+func proxyBindings(c *taskdef.Container) []awslocal.Binding {
+	var config struct {
+		Proxy struct{ PublicListenerPort int }
+	}
+	if json.Unmarshal([]byte(c.Getenv("CONSUL_ECS_CONFIG_JSON")), &config) != nil || config.Proxy.PublicListenerPort == 0 {
+		return nil
+	}
+	return []awslocal.Binding{{ContainerPort: sidecarPort, HostPort: config.Proxy.PublicListenerPort}}
 }
 
 // setConfig sets the value at a path of keys in the configuration of consul-ecs.
-func setConfig(c *taskdef.Container, value string, path ...string) error {
+func setConfig(c *taskdef.Container, value any, path ...string) error {
 	var config map[string]any
 	if err := json.Unmarshal([]byte(cmp.Or(c.Getenv("CONSUL_ECS_CONFIG_JSON"), "{}")), &config); err != nil {
 		return err

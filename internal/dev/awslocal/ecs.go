@@ -354,6 +354,7 @@ type containerDetail struct {
 	Reason       string               `json:"reason,omitempty"`
 	HealthStatus string               `json:"healthStatus"`
 	Interfaces   []containerInterface `json:"networkInterfaces"`
+	Bindings     []Binding            `json:"networkBindings,omitempty"`
 }
 
 type containerInterface struct {
@@ -392,7 +393,7 @@ func (t *task) detail() taskDetail {
 		state := containerDetail{
 			ARN: t.containerARN(i), TaskARN: t.ARN, Name: c.Name, Image: t.spec.Images[c.Name], RuntimeID: t.runtimeID(i),
 			LastStatus: c.Known, Reason: c.Reason, HealthStatus: c.Health,
-			Interfaces: []containerInterface{{t.attachmentID(), t.spec.IPv4}},
+			Interfaces: []containerInterface{{t.attachmentID(), t.spec.IPv4}}, Bindings: t.spec.Bindings[c.Name],
 		}
 		if c.Health == "" {
 			state.HealthStatus = Unknown

@@ -48,22 +48,29 @@ func (a Access) Groups() []string {
 	return a.SecurityGroups
 }
 
+// Binding is a port of this machine that stands for a port of a container, as in the network mode bridge.
+type Binding struct {
+	ContainerPort int `json:"containerPort"`
+	HostPort      int `json:"hostPort"`
+}
+
 // TaskSpec describes a task for StartTask.
 type TaskSpec struct {
 	Access
-	Role       string            // ARN of the task role, or the name if unique across accounts
-	Cluster    string            // default is "default"
-	Family     string            // family of the task definition; default is the name of the role
-	Revision   int               // revision of the task definition; default is 1
-	Region     string            // default is "us-east-1"
-	Zone       string            // availability zone, one of the region's three; default is the first
-	LaunchType string            // default is "FARGATE"; with "EC2" the metadata has the name of the cluster instead of its ARN
-	IPv4       string            // address of the network interface; default is 127.0.0.1
-	Containers []string          // names; default is one container with the name of the family
-	Optional   []string          // names of the containers that are not essential
-	Images     map[string]string // of the containers, by name; optional
-	Tags       map[string]string // of the task
-	Group      string            // default is "family:" with the family
+	Role       string               // ARN of the task role, or the name if unique across accounts
+	Cluster    string               // default is "default"
+	Family     string               // family of the task definition; default is the name of the role
+	Revision   int                  // revision of the task definition; default is 1
+	Region     string               // default is "us-east-1"
+	Zone       string               // availability zone, one of the region's three; default is the first
+	LaunchType string               // default is "FARGATE"; with "EC2" the metadata has the name of the cluster instead of its ARN
+	IPv4       string               // address of the network interface; default is 127.0.0.1
+	Containers []string             // names; default is one container with the name of the family
+	Optional   []string             // names of the containers that are not essential
+	Images     map[string]string    // of the containers, by name; optional
+	Bindings   map[string][]Binding // of the containers, by name; optional
+	Tags       map[string]string    // of the task
+	Group      string               // default is "family:" with the family
 	StartedBy  string
 
 	// Pending is set by callers that run the containers and report each status with SetContainer. Otherwise all

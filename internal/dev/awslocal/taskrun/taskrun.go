@@ -59,6 +59,8 @@ type Options struct {
 	// RunHealthCheck runs the health check of a container in this process, with the environment of the container, and
 	// reports whether it can. All others start a process, also with nil.
 	RunHealthCheck func(ctx context.Context, env, command []string) (known bool, err error)
+	// Bindings returns what ECS reports as the networkBindings of a container; may be nil.
+	Bindings func(*taskdef.Container) []awslocal.Binding
 }
 
 // Image has the defaults and files of an image. With an Engine, the fields override the values of the engine's image;
@@ -185,7 +187,8 @@ func (r *Runner) newTask(spec Spec) (*Task, error) {
 	started := awslocal.TaskSpec{
 		Role: d.TaskRoleARN, Cluster: spec.Cluster, Family: d.Family, Revision: spec.Revision, Region: cmp.Or(spec.Region, "us-east-1"),
 		Zone: spec.Zone, LaunchType: spec.LaunchType, Group: spec.Group, StartedBy: spec.StartedBy, Tags: map[string]string{},
-		Images: map[string]string{}, Access: spec.Access, Pending: true, Stop: func(reason string) { t.Stop(reason) },
+		Images: map[string]string{}, Bindings: map[string][]awslocal.Binding{},
+		Access: spec.Access, Pending: true, Stop: func(reason string) { t.Stop(reason) },
 	}
 	for _, tag := range d.Tags {
 		started.Tags[tag.Key] = tag.Value
@@ -199,6 +202,9 @@ func (r *Runner) newTask(spec Spec) (*Task, error) {
 		t.containers = append(t.containers, c)
 		started.Containers = append(started.Containers, c.definition.Name)
 		started.Images[c.definition.Name] = c.definition.Image
+		if r.options.Bindings != nil {
+			started.Bindings[c.definition.Name] = r.options.Bindings(&d.Containers[i])
+		}
 		if !c.definition.IsEssential() {
 			started.Optional = append(started.Optional, c.definition.Name)
 		}
