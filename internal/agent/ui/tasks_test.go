@@ -102,6 +102,15 @@ func TestMap_RemovedServices(t *testing.T) {
 	expectPage(t, s.get("/ui/map"), 200, `data-from="service:default/default/web"`)
 }
 
+func TestMap_NameOfPeople(t *testing.T) {
+	s := newSite(t)
+	s.logIn(routestest.Management)
+	s.addTask("api", 0, "1")
+	s.Must("PUT", exactIntention, `{"Action":"allow"}`, nil)
+	s.Must("PUT", "/v1/acl/role", `{"Name":"lictor-call-as_default_default_web"}`, nil)
+	expectPage(t, s.get("/ui/map"), 200, `data-name="web" data-status="" data-health="people"`)
+}
+
 func TestChanges_RolloutIsOneLine(t *testing.T) {
 	s := newSite(t)
 	s.logIn(routestest.Management)

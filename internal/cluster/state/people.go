@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/cluster/state/store"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -47,4 +48,13 @@ func (tx *Tx) MergePerson(r *people.Record) (*people.Record, error) {
 	}
 	merged.Merge(r)
 	return &merged, peopleRecords.put(tx, merged)
+}
+
+// IsCallName reports whether people call under the name of s, by the setting call_as. Such a name needs no instances.
+func (tx *Tx) IsCallName(s configentry.Service) (bool, error) {
+	if s.Peer != "" {
+		return false, nil
+	}
+	role, err := tx.RoleByName(nil, tenancy.Default, people.CallName{Scope: s.Scope, Name: tenancy.Fold(s.Name)}.Role())
+	return role != nil, err
 }

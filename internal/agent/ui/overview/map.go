@@ -65,8 +65,9 @@ type serviceMap struct {
 		catalog.InstanceCounts
 		Audit bool
 	}
-	Calls  []*call
-	Groups []struct {
+	Calls     []*call
+	CallNames []configentry.Service
+	Groups    []struct {
 		Name     string
 		Services int
 		catalog.InstanceCounts
@@ -227,6 +228,11 @@ func showMap(r *frame.Request) (any, error) {
 		}
 	}
 	m.fill(r, &found)
+	for _, name := range found.CallNames {
+		if b := m.boxes[serviceID(name)]; b != nil {
+			b.Health = "people" // the health of a service with that name replaces it
+		}
+	}
 	for i := range found.Services {
 		if b := m.boxes[serviceID(found.Services[i].Service)]; b != nil {
 			b.setHealth(found.Services[i].InstanceCounts)

@@ -21,6 +21,9 @@ func (m *mapPage) dropRemoved(r *frame.Request, found *serviceMap) int {
 	for i := range found.Services {
 		present[serviceID(found.Services[i].Service)] = true
 	}
+	for _, name := range found.CallNames {
+		present[serviceID(name)] = true
+	}
 	for _, f := range m.findings {
 		present[serviceID(f.Source)], present[serviceID(f.Service)] = true, true
 	}

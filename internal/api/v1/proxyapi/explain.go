@@ -57,6 +57,7 @@ type Explanation struct {
 
 	Missing *tasknames.Advice `json:",omitempty"` // what the source lacks to have an address for the destination
 
+	ByPeople     bool               `json:",omitempty"` // the source is a name in call_as; people's proxies report no calls
 	Unregistered []string           `json:",omitempty"` // source or destination without an instance of this name
 	SameName     []string           `json:",omitempty"` // services with the name of an unregistered one, in other namespaces and partitions
 	Routes       []RouteExplanation // of the service-router, up to the matching route
@@ -212,7 +213,8 @@ func (x *explainer) start() (err error) {
 		x.out.Source += " of peer " + x.Source.Peer
 	}
 	x.request = newRequest(x.Request, x.called.Protocol)
-	return nil
+	x.out.ByPeople, err = x.tx.IsCallName(x.Source)
+	return err
 }
 
 // problem returns a finding about the request. The placeholders {source} and {service} are its two ends.

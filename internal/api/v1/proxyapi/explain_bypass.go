@@ -19,7 +19,7 @@ type Bypass struct {
 	What string // what that means for its calls
 }
 
-// findBypass returns nil for a source with a proxy. problems are those of the tasks on the path.
+// findBypass returns nil for a source with a proxy, and for people, who start theirs. problems are those of the tasks on the path.
 func (x *explainer) findBypass(tx *state.Tx, problems []finding.Finding) (*Bypass, error) {
 	if x.Source.Peer != "" {
 		return nil, nil
@@ -28,12 +28,18 @@ func (x *explainer) findBypass(tx *state.Tx, problems []finding.Finding) (*Bypas
 		return nil, err
 	}
 	runs, err := x.runsWithoutSidecar(tx, problems)
+	if err != nil {
+		return nil, err
+	}
+	if x.out.ByPeople && !runs {
+		return nil, nil
+	}
 	consequence := "its calls bypass the mesh: no intention or route applies to them, and they arrive if security groups allow " +
 		"them and " + x.Destination.String() + " listens outside of its task"
 	if runs {
-		return &Bypass{Runs: true, What: x.Source.String() + " runs without a sidecar, so " + consequence}, err
+		return &Bypass{Runs: true, What: x.Source.String() + " runs without a sidecar, so " + consequence}, nil
 	}
-	return &Bypass{What: x.Source.String() + " has no registered proxy. If it runs without a sidecar, " + consequence}, err
+	return &Bypass{What: x.Source.String() + " has no registered proxy. If it runs without a sidecar, " + consequence}, nil
 }
 
 // runsWithoutSidecar looks for a source without a proxy in the catalog, in ECS's counts, and in the destination's sockets.

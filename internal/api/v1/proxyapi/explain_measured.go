@@ -30,6 +30,9 @@ func (e *Explanation) measure(t *callstats.Traffic) *Measured {
 	case m.Requests > 0:
 		m.What = fmt.Sprintf("%d of %s succeeded in the last minute", m.Succeeded, plural.Count(m.Requests, "request"))
 		return m
+	case m.Connections == 0 && e.ByPeople:
+		m.What = "nothing: people call as " + e.Source + ", and their proxies report no calls"
+		return m
 	case m.Connections > 0:
 		m.What = plural.Count(m.Connections, "connection") + " in the last minute, but no responses"
 	default:

@@ -67,7 +67,7 @@ func (x *explainer) findUnregistered() error {
 	if slices.ContainsFunc(out.Order, serves) {
 		ends = ends[:1]
 	}
-	if x.Source.Peer != "" {
+	if x.Source.Peer != "" || out.ByPeople {
 		ends = ends[1:]
 	}
 	for _, s := range ends {

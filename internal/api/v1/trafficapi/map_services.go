@@ -48,3 +48,23 @@ func mapServices(tx *state.Tx, caller acl.Caller, s tenancy.Scope, names []catal
 	slices.SortFunc(out, func(a, b MapService) int { return a.Service.Compare(b.Service) })
 	return out, nil
 }
+
+// addCallNames lists the sources of the map's calls that need no instances.
+func (m *mapBuilder) addCallNames() error {
+	checked := map[configentry.Service]bool{}
+	for i := range m.Calls {
+		source := m.Calls[i].Source.Folded()
+		if checked[source] {
+			continue
+		}
+		checked[source] = true
+		isName, err := m.tx.IsCallName(source)
+		if err != nil {
+			return err
+		}
+		if isName {
+			m.CallNames = append(m.CallNames, source)
+		}
+	}
+	return nil
+}

@@ -30,7 +30,8 @@ type ServiceMap struct {
 	Between      []MapSum     `json:",omitempty"` // calls of and to these
 	Silent       []string     // agents that the caller may read and that did not return their counters in time
 
-	LoadBalancers []MapLoadBalancer `json:",omitempty"` // their calls, by called service
+	CallNames     []configentry.Service `json:",omitempty"` // the sources under whose names people call, by the setting call_as
+	LoadBalancers []MapLoadBalancer     `json:",omitempty"` // their calls, by called service
 }
 
 // The states of calls.
@@ -117,6 +118,9 @@ func (e Graph) Map(ctx context.Context, caller acl.Caller, known *Calls, req Map
 			return 0, err
 		}
 		if out.LoadBalancers, err = e.mapLoadBalancers(tx, caller, &req, latestStatuses(responses)); err != nil {
+			return 0, err
+		}
+		if err := m.addCallNames(); err != nil {
 			return 0, err
 		}
 		if req.Most > 0 && req.Service.Name == "" && len(out.Services) > req.Most {

@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/servicesfile"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -29,6 +30,9 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 	}
 	var registered map[string][]string // to spare a request for each caller of a new system
 	err := s.readCatalog(ctx, p.scope, "services", &registered)
+	if callers = s.withoutPeople(ctx, p, callers, registered); len(callers) == 0 {
+		return
+	}
 
 	shown, names := map[string]bool{}, p.namesByService()
 	command.Fprintf(s.env.Out, "\nWith their next deployment, these callers get their ports from %s:\n", servicesfile.Name)
@@ -67,6 +71,27 @@ func (s *servers) showNamePorts(ctx context.Context, p *plan, result *configentr
 	result.Warnings = slices.DeleteFunc(result.Warnings, func(m configentry.TxnMessage) bool {
 		caller, called := arrival.CallerToDeploy(m.What)
 		return shown[caller] && !slices.ContainsFunc(called, func(name string) bool { return !p.hasCall(caller, name) })
+	})
+}
+
+// withoutPeople drops the names of call_as, which have no deployments. A token that cannot read roles gets all callers back.
+func (s *servers) withoutPeople(ctx context.Context, p *plan, callers []*servicesfile.Service, registered map[string][]string,
+) []*servicesfile.Service {
+	isUnregistered := func(caller *servicesfile.Service) bool {
+		_, found := registered[caller.Name]
+		return !found
+	}
+	if !slices.ContainsFunc(callers, isUnregistered) {
+		return callers
+	}
+	var roles []struct{ Name string }
+	query := url.Values{"partition": {tenancy.DefaultName}, "ns": {tenancy.DefaultName}}
+	if _, err := s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/acl/roles", Query: query}, &roles); err != nil {
+		return callers
+	}
+	return slices.DeleteFunc(callers, func(caller *servicesfile.Service) bool {
+		role := people.CallName{Scope: p.scope, Name: caller.Name}.Role()
+		return isUnregistered(caller) && slices.Contains(roles, struct{ Name string }{role})
 	})
 }
 
