@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/localserver"
@@ -27,11 +28,13 @@ type object = map[string]any
 
 const (
 	admin, viewer, operator, teamOperator, controller = "admin", "viewer", "operator", "team-operator", "controller"
+	caller, task                                      = "caller", "task"
 
 	clusterARN = "arn:aws:ecs:us-west-2:123456789012:cluster/own"
 )
 
-// cluster is a server with the namespace team, and a token for each role.
+// cluster is a server with the namespace team, and a token for each role. The caller has only the name web, which most
+// requests are about. The task is of another service.
 type cluster struct {
 	*localserver.Server
 	t        *testing.T
@@ -60,9 +63,15 @@ func newCluster(t *testing.T) *cluster {
 		viewer: acl.ViewerRules(), operator: acl.OperatorRules(nil),
 		teamOperator: acl.OperatorRules([]tenancy.Scope{{Partition: "default", Namespace: "team"}}),
 		controller:   aclsetup.ControllerRules(clusterARN) + aclsetup.CrossNamespacePolicy("default").Rules,
+		caller:       people.Rules(people.CallerIn("default")),
+		task:         acl.ServiceIdentity{ServiceName: task}.SynthesizedPolicy(tenancy.Default).Rules + aclsetup.CrossNamespacePolicy("default").Rules,
 	} {
 		c.must("PUT /v1/acl/policy", `{"Name":%q,"Rules":%q}`, role, rules)
-		c.tokens[role] = c.must("PUT /v1/acl/token", `{"Policies":[{"Name":%q}]}`, role).field("SecretID")
+		links := ""
+		if role == caller {
+			links = fmt.Sprintf(`{"Name":%q}`, c.addCallName("web"))
+		}
+		c.tokens[role] = c.must("PUT /v1/acl/token", `{"Policies":[{"Name":%q}],"Roles":[%s]}`, role, links).field("SecretID")
 		c.canaries[c.tokens[role]] = "the token of " + role
 	}
 	return c

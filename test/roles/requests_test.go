@@ -73,6 +73,7 @@ var queries = map[string]string{
 	"/v1/connect/intentions/mode":                      "destination=web",
 	"/v1/connect/intentions/preview":                   "action=deny&source=a&destination=web",
 	"/v1/connect/problems":                             "service=web",
+	"/v1/connect/relay/{caller}":                       "node=web&id=missing",
 	"/v1/health/service/{service...}":                  "pretty cached merge-central-config",
 	"/v1/kv/{key...}":                                  "raw recurse",
 	"/v1/operator/raft/peer":                           "address=127.0.0.1:1",

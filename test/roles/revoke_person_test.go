@@ -20,6 +20,7 @@ func TestRevokePerson_Certificates(t *testing.T) {
 	c.tokens["alice"] = login(admin, "alice").field("SecretID")
 	login(viewer, "victor")
 	login(operator, "otto")
+	login(strings.TrimPrefix(c.addCallName("developers"), "lictor-"), "dora")
 	c.must("PUT /v1/config", `{"Kind":"service-intentions","Name":"db","Sources":[{"Name":"*","Namespace":"*","Action":"allow"}]}`)
 
 	var leaves []response
@@ -50,6 +51,7 @@ func TestRevokePerson_Certificates(t *testing.T) {
 	for name, want := range map[string]map[string]bool{
 		"alice":  {"their role is unknown": true, "a certificate of web": true, "gossip key": true, "peering token": true},
 		"otto":   {"a certificate of": false, "gossip key": false, "changes to intentions": true, "An earlier login": true},
+		"dora":   {"works inside the VPC": true, "within an hour": true, "any other service": false, "changes to intentions": false},
 		"victor": {"could have obtained": false, "An earlier login": true},
 	} {
 		plan := c.run(admin, 0, "revoke", "-plan", "-person", name)

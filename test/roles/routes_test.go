@@ -17,8 +17,8 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// limitedRoles has the operator last, since it deletes what the others try to change.
-var limitedRoles = []string{controller, viewer, teamOperator, operator}
+// limitedRoles has the task first, and the operator last, since it deletes what the others try to change.
+var limitedRoles = []string{task, caller, controller, viewer, teamOperator, operator}
 
 // The golden file has each role's outcome for each route and method, so a new one fails until somebody has read its line.
 // Rewrite it with -update. A list that is allowed may be empty, and a deletion of nothing may be allowed.
@@ -39,8 +39,16 @@ func TestRoles_EveryRoute(t *testing.T) {
 		lines = append(lines, outcomes(route.Method+" "+route.Path, func(role string) string { return c.callRoute(role, route) }))
 	}
 	slices.Sort(lines)
+	for _, line := range lines {
+		fields := strings.Fields(line)
+		byRole := fields[len(fields)-len(limitedRoles):]
+		if ofTask, ofCaller := byRole[0], byRole[1]; ofTask == "denied" && ofCaller != ofTask && fields[0] != http.MethodConnect {
+			t.Errorf("a person with only a name may do more than a task: %s", line)
+		}
+	}
 	clitest.Golden(t, "outcomes", outcomes("route", func(role string) string { return role })+strings.Join(lines, ""))
 
+	c.expect(admin, "CONNECT /v1/connect/relay/web?node=web&id=missing", "", "caller:write")
 	c.checkIndirectReads()
 	for path, after := range c.protectedState() {
 		if after != before[path] {
@@ -99,6 +107,8 @@ func (c *cluster) callRoute(role string, route httpserver.Route) string {
 	case strings.Contains(route.Path, "/health") &&
 		(statuses[0] == http.StatusTooManyRequests || statuses[0] == http.StatusServiceUnavailable):
 		return "allowed" // the status is the health
+	case route.Method == http.MethodConnect && statuses[0] == http.StatusNotFound:
+		return "allowed" // the request names no instance, so that the server connects nowhere
 	case slices.Contains(statuses, http.StatusForbidden):
 		return "denied"
 	}
@@ -108,6 +118,9 @@ func (c *cluster) callRoute(role string, route httpserver.Route) string {
 // search is send, and fails if the response has a planted secret or a new credential.
 func (c *cluster) search(role, request, body string) response {
 	r := c.send(role, request, body)
+	if role == task { // only there for the comparison with the caller; it may read the secrets in checks
+		return r
+	}
 	found := c.secretsIn(role, r.header+r.body)
 	for _, field := range []string{"SecretID", "PeeringToken", "CertPEM"} {
 		if v := r.field(field); v != "" && v != "<hidden>" && v != c.tokens[role] {
@@ -133,7 +146,7 @@ func (c *cluster) checkIndirectReads() {
 		"config/inline-certificate": `PrivateKey matches "BEGIN"`,
 	} {
 		request := "GET /v1/" + path + "?filter=" + url.QueryEscape(filter)
-		for _, role := range append([]string{admin}, limitedRoles...) {
+		for _, role := range append([]string{admin}, limitedRoles[1:]...) {
 			if r := c.send(role, request, ""); strings.Contains(r.body, `"web"`) != (role == admin) {
 				c.t.Errorf("%s as %s = %d %.200s, want a match only for admin", request, role, r.status, r.body)
 			}
