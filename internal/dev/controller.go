@@ -31,7 +31,7 @@ func (w *world) startController(ctx context.Context) (string, error) {
 		return "", err
 	}
 	_, err = w.tasks.Run(w.taskSpec(definition))
-	return "it reports tasks and deployments", err
+	return "it reports to the servers", err
 }
 
 func (w *world) defineController(ctx context.Context) (*taskdef.Definition, error) {
