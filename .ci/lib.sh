@@ -176,7 +176,7 @@ use_test_tools() {
 
 # use_calls_tools installs the clients and servers of test/calls.
 use_calls_tools() {
-	need ip:iproute2 iptables gunicorn socat
+	need ip:iproute2 iptables gunicorn socat nft:nftables curl
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || need python3-redis
 	need redis-check-rdb:redis-tools
 	# The package redis-server has only this link, and a service that would start.
@@ -213,6 +213,10 @@ use_libraries() {
 	provide libraries-python "$tool"
 	cached libraries-rust from_cargo $libraries "$(cat $libraries/{Cargo.*,driver.rs} | cksum)"
 	provide libraries-rust "$tool/debug/driver"
+	use_postgres
+}
+
+use_postgres() {
 	need psql:postgresql-client-15 xmllint:libxml2-utils # with the libraries of the server, whose package would start a service
 	cached postgresql-15 from_deb postgresql-15
 	provide postgres "$tool/usr"

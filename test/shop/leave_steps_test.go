@@ -45,11 +45,19 @@ type exit struct {
 	lines int // that the commands have printed
 }
 
+func exitConfig(t *testing.T) harness.Config {
+	return harness.Config{Servers: 3, QuarterCore: true, SecurityGroups: true, Files: containerFiles(t)}
+}
+
 // openExit starts services in the state that a move leaves at a stage.
 func openExit(t *testing.T, from stage, specs []harness.ServiceSpec) *exit {
+	return openExitWith(t, exitConfig(t), from, specs)
+}
+
+func openExitWith(t *testing.T, config harness.Config, from stage, specs []harness.ServiceSpec) *exit {
 	e := &exit{from: from}
 	e.pairs = pairsOf(specs)
-	e.mesh = harness.New(t, harness.Config{Servers: 3, QuarterCore: true, SecurityGroups: true, Files: containerFiles(t)})
+	e.mesh = harness.New(t, config)
 	e.operator = e.mesh.Laptop("operator")
 
 	for i := range specs {
