@@ -47,9 +47,15 @@ func (i *Instance) ProvesTask() bool { return i.ProvenTask != "" && i.ProvenTask
 func (i *Instance) ClaimsOtherTask() bool { return i.ProvenTask != "" && i.ProvenTask != i.Task() }
 
 // RunsIn reports whether the instance is that of a task in the ECS cluster with an ARN.
-func (i *Instance) RunsIn(cluster string) bool {
-	if arn := i.Meta["task-arn"]; strings.Count(arn, "/") == 2 { // the old format lacks the cluster
-		return strings.HasPrefix(arn, strings.Replace(cluster, ":cluster/", ":task/", 1)+"/")
+func (i *Instance) RunsIn(cluster string) bool { return i.Cluster() == cluster }
+
+// Cluster returns the ARN of the ECS cluster that the instance names, or else its node, which is that ARN without a client agent.
+func (i *Instance) Cluster() string {
+	arn := i.Meta["task-arn"]
+	if strings.Count(arn, "/") != 2 { // the old format lacks the cluster
+		return i.Node
 	}
-	return i.Node == cluster
+	account, task, _ := strings.Cut(arn, ":task/")
+	cluster, _, _ := strings.Cut(task, "/")
+	return account + ":cluster/" + cluster
 }

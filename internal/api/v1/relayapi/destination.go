@@ -36,8 +36,8 @@ func requireIntention(tx *state.Tx, ws memdb.WatchSet, from, to configentry.Serv
 	if by := decision.By; by != nil && by.Source().Folded() == from && by.Destination().Folded() == to {
 		return errs.Errorf(errs.Denied, "the intention from %s to %s denies the call", from, to)
 	}
-	return errs.Errorf(errs.Denied, "no intention allows %s to call %s. Add %s to the calls of %s in "+
-		"services.yaml, or run: consul intention create -allow %[1]s %[2]s", from, to, to.Name, from.Name)
+	return errs.Errorf(errs.Denied, "no intention allows %s to call %s. Add the call to services.yaml, as in "+
+		`"%s: { calls: [%s] }", or run: consul intention create -allow %[1]s %[2]s`, from, to, from.Name, to.Name)
 }
 
 // addressOf returns the address of a sidecar's task. Only the controller's report counts, since any token that may write a service
@@ -62,8 +62,12 @@ func (a *API) addressOf(ctx context.Context, i *catalog.Instance) (netip.AddrPor
 	if local := a.OnLoopback && addr.IsLoopback(); !local && (!addr.IsGlobalUnicast() || reported.Port() != taskaddress.Port) {
 		return refuse("the controller reports %s, which is not port %d of a task", reported, taskaddress.Port)
 	}
-	if registered, _ := netip.ParseAddr(strings.Trim(i.Address, "[]")); registered != addr || i.Port != int(reported.Port()) {
-		return refuse("it is registered at %q and port %d, but ECS has the task's sidecar at %s", i.Address, i.Port, reported)
+	host := i.Address
+	if node, _ := a.Store.Read().Node(nil, i.Partition, i.Node); host == "" && node != nil {
+		host = node.Address
+	}
+	if registered, _ := netip.ParseAddr(strings.Trim(host, "[]")); registered != addr || i.Port != int(reported.Port()) {
+		return refuse("it is registered at %q and port %d, but ECS has the task's sidecar at %s", host, i.Port, reported)
 	}
 	return reported, nil
 }
@@ -72,7 +76,7 @@ func (a *API) addressOf(ctx context.Context, i *catalog.Instance) (netip.AddrPor
 func (a *API) awaitReport(ctx context.Context, i *catalog.Instance) (netip.AddrPort, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
-	q := taskaddress.Query{Cluster: taskaddress.Cluster{Partition: i.Partition, ARN: i.Node}, Task: i.ProvenTask}
+	q := taskaddress.Query{Cluster: taskaddress.Cluster{Partition: i.Partition, ARN: i.Cluster()}, Task: i.ProvenTask}
 	for {
 		result, err := a.find(ctx, q)
 		if result.Address.IsValid() {
@@ -87,10 +91,10 @@ func (a *API) awaitReport(ctx context.Context, i *catalog.Instance) (netip.AddrP
 			err = errs.Errorf(errs.Unavailable, unknown+"the leader has it, and does not respond: %v", i.Label(), i.Identity(), err)
 		case result.Reported:
 			err = errs.Errorf(errs.Unavailable, unknown+"the controller of %s finds no such task with a sidecar and its own network interface",
-				i.Label(), i.Identity(), i.Node)
+				i.Label(), i.Identity(), i.Cluster())
 		default:
 			err = errs.Errorf(errs.Unavailable, unknown+"no controller reports the tasks of %s. It needs one of the servers' release; "+
-				"lictor doctor checks that it runs", i.Label(), i.Identity(), i.Node)
+				"lictor doctor checks that it runs", i.Label(), i.Identity(), i.Cluster())
 		}
 		return netip.AddrPort{}, err
 	}
