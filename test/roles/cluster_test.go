@@ -64,7 +64,8 @@ func newCluster(t *testing.T) *cluster {
 		teamOperator: acl.OperatorRules([]tenancy.Scope{{Partition: "default", Namespace: "team"}}),
 		controller:   aclsetup.ControllerRules(clusterARN) + aclsetup.CrossNamespacePolicy("default").Rules,
 		caller:       people.Rules(people.CallerIn("default")),
-		task:         acl.ServiceIdentity{ServiceName: task}.SynthesizedPolicy(tenancy.Default).Rules + aclsetup.CrossNamespacePolicy("default").Rules,
+		task: acl.ServiceIdentity{ServiceName: task}.SynthesizedPolicy(tenancy.Default).Rules +
+			aclsetup.CrossNamespacePolicy("default").Rules,
 	} {
 		c.must("PUT /v1/acl/policy", `{"Name":%q,"Rules":%q}`, role, rules)
 		links := ""
