@@ -34,6 +34,7 @@ from moto.iam.aws_managed_policies import aws_managed_policies_data
 from moto.s3.models import FakeBucket
 from moto.server import ThreadedMotoServer
 from moto.servicediscovery.models import ServiceDiscoveryBackend
+from moto.sts.models import STSBackend
 
 BIN, TERRAFORM = (os.path.abspath(a) for a in sys.argv[1:3])
 REGION = "us-gov-west-1"  # whose ARNs are not those that the example has
@@ -552,6 +553,17 @@ def keep_clusters() -> None:
     EC2ContainerServiceBackend.list_clusters = lambda self: [c.arn for c in self.clusters.values() if c.status == "ACTIVE"]
 
 
+def name_default_user() -> None:
+    """The ARN of a user is one of IAM. moto gives its default user one of STS, which the module rejects in call_as."""
+    original = STSBackend.get_caller_identity
+
+    def get_caller_identity(self: STSBackend, access_key_id: str, region: str) -> tuple[str, str, str]:
+        user_id, arn, account = original(self, access_key_id, region)
+        return user_id, re.sub(r":sts::(\d+):user/", r":iam::\1:user/", arn), account
+
+    STSBackend.get_caller_identity = get_caller_identity  # type: ignore[method-assign]
+
+
 def start_moto() -> tuple[ThreadedMotoServer, str]:
     """Returns moto with all corrections, and its URL."""
     keep_clusters()
@@ -561,6 +573,7 @@ def start_moto() -> tuple[ThreadedMotoServer, str]:
     replay_retries()
     ignore_bucket_policies()
     keep_suspended_versions()
+    name_default_user()
     logging.getLogger("werkzeug").setLevel(logging.ERROR)  # it tells of each call
     moto = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     moto.start()
