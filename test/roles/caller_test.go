@@ -3,14 +3,12 @@
 package roles
 
 import (
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/tier"
@@ -56,17 +54,5 @@ func TestCallName_IsNoMissingService(t *testing.T) {
 	_, names, _ := strings.Cut(c.send(viewer, "GET /v1/connect/map", "").body, `"CallNames":[`)
 	if names, _, _ = strings.Cut(names, "]"); !strings.Contains(names, "developers") || strings.Contains(names, "devlopers") {
 		t.Errorf("the map has the names %s, want only developers", names)
-	}
-}
-
-func TestCallName_OlderSetupIsRefused(t *testing.T) {
-	tier.In(t, "ci:long")
-	t.Parallel()
-	c := newCluster(t)
-	name := c.addCallName("developers")
-	id := c.must("GET /v1/acl/policy/name/"+name, "").field("ID")
-	r := c.send(admin, "PUT /v1/acl/policy/"+id, fmt.Sprintf(`{"Name":%q,"Rules":%q}`, name, acl.ViewerRules()))
-	if r.status != http.StatusBadRequest || !strings.Contains(r.body, "call_as") {
-		t.Errorf("giving a name the rules of a viewer = %d %s, want an error that names call_as", r.status, r.body)
 	}
 }

@@ -3,58 +3,54 @@
 package upgrade
 
 import (
-	"errors"
-	"net/http"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// The module's servers repeat their plan, so call_as can come with the upgrade. Until it is complete, the logins stay as they were.
-func TestCallAs_DuringTheUpgrade(t *testing.T) {
+// A server validates the auth method before each login, and before it stores it.
+func TestCallAs_WithRelease(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	servers := startServers(t, programs.LastRelease)
+	servers := startUpgradedServers(t)
 	client, err := api.NewClient(&api.Config{Address: servers[0].HTTP, Token: cluster.Management})
 	must(t, err)
-	const role = "arn:aws:iam::123456789012:role/Admins"
-	admitted := aclsetup.People{ServerID: "test", Admins: []string{role}}
-	apply := func() error {
-		plan, err := admitted.Plan(t.Context(), client)
-		if err != nil {
-			return err
-		}
-		return aclsetup.Apply(t.Context(), plan, nil)
+	const admins, developers = "arn:aws:iam::123456789012:role/Admins", "arn:aws:iam::123456789012:role/Developers"
+	admitted := aclsetup.People{
+		ServerID: "test", Admins: []string{admins}, CallAs: map[string][]string{admins: {"developers"}, developers: {"developers"}},
 	}
-	modifyIndex := func() uint64 {
-		method, _, err := client.ACL().AuthMethodRead(people.Method, nil)
-		must(t, err)
-		return method.ModifyIndex
-	}
-	await(t, "the logins of people", apply)
-	before := modifyIndex()
+	plan, err := admitted.Plan(t.Context(), client)
+	must(t, err)
+	must(t, aclsetup.Apply(t.Context(), plan, nil))
+	takeSnapshot(t, servers[2])
 
-	upgrade(t, servers[0])
-	awaitHealthy(t, servers[0])
-	makeLeader(t, servers[0])
-	admitted.CallAs = map[string][]string{role: {"developers"}}
-	err = apply()
-	if status, _ := errors.AsType[api.StatusError](err); status.Code != http.StatusServiceUnavailable || modifyIndex() != before {
-		t.Fatalf("SAFETY: call_as beside older servers = %v, want 503 and no change of the auth method", err)
-	}
-
-	for _, server := range servers[1:] {
-		upgrade(t, server)
+	for _, server := range servers {
+		must(t, server.Stop())
+		server.Use(lastBinary(t))
+		must(t, server.Start())
 		awaitHealthy(t, server)
+		awaitEqualStates(t, servers)
 	}
-	await(t, "call_as after the upgrade", apply)
-	if modifyIndex() == before {
-		t.Error("the auth method has not changed after the upgrade")
+	method, _, err := client.ACL().AuthMethodRead(people.Method, nil)
+	must(t, err)
+	method.Description = "written by the last release"
+	if method, _, err = client.ACL().AuthMethodUpdate(method, nil); err != nil {
+		t.Fatalf("SAFETY: the last release rejects the logins of people: %v", err)
+	}
+
+	mapping, err := people.MappingOf(method.Config)
+	must(t, err)
+	entity, err := people.ParseARN(developers)
+	must(t, err)
+	want := people.CallName{Scope: tenancy.Default, Name: "developers"}.Role()
+	if got := mapping.Roles(entity); !slices.Contains(got, want) {
+		t.Errorf("after the write the roles are %q, want %s among them", got, want)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lictor/lictor/internal/model/people"
 )
 
 // grantKeys are the settings of an auth method that say who gets which role or service. Their keys are ARNs, so auditedKeys cannot
@@ -36,14 +38,14 @@ func (s redactor) grants(v any) any {
 func (s redactor) grantLines(body []byte) string {
 	var method struct {
 		Config struct {
-			People    map[string]map[string][]string
+			People    people.Stored
 			TaskRoles map[string]struct{ Roles map[string][]string }
 		}
 	}
 	if json.Unmarshal(body, &method) != nil {
 		return ""
 	}
-	owners := slices.Collect(maps.Values(method.Config.People))
+	owners := slices.Collect(maps.Values(method.Config.People.Mapping()))
 	for _, trust := range method.Config.TaskRoles {
 		owners = append(owners, trust.Roles)
 	}

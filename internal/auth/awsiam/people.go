@@ -26,7 +26,7 @@ func (s *settings) validatePeople() error {
 
 // personIdentity returns the identity of a principal with its built-in roles, or errs.Denied if it has none.
 func (s *settings) personIdentity(p principal, facts principalDetails) (authmethod.Identity, error) {
-	roles := s.People.Roles(people.Entity{Partition: p.partition, Account: p.account, Kind: p.kind, Name: p.name})
+	roles := s.people.Roles(people.Entity{Partition: p.partition, Account: p.account, Kind: p.kind, Name: p.name})
 	if len(roles) == 0 {
 		const change = "an admin can add it to viewers, operators, namespace_operators, admins or call_as, " +
 			"in the module control-plane or for lictor setup"

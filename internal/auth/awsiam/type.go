@@ -61,13 +61,14 @@ type methodConfig struct {
 	AllowedSTSHeaderValues []string
 	WebIdentityIssuers     []string                  // of accounts whose web identity tokens are accepted besides signed requests
 	TaskRoles              map[string]taskrole.Trust // by owner
-	People                 people.Mapping            // replaces all other trust
+	People                 people.Stored             // replaces all other trust
 }
 
 // settings are the fields of a method's Config, and the policy for them.
 type settings struct {
 	methodConfig
 	policy *taskrole.Policy
+	people people.Mapping
 }
 
 // Name returns "aws-iam".
@@ -82,8 +83,9 @@ func (t *Type) Open(config map[string]any) (authmethod.Verifier, error) {
 	if err := s.validate(); err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
+	s.people = s.People.Mapping()
 	var err error
-	if s.policy, err = taskrole.NewPolicy(append(s.People.ARNs(), s.BoundIAMPrincipalARNs...), s.TaskRoles); err != nil {
+	if s.policy, err = taskrole.NewPolicy(append(s.people.ARNs(), s.BoundIAMPrincipalARNs...), s.TaskRoles); err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
 	v := &verifier{

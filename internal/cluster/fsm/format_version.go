@@ -7,8 +7,6 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/reason"
 )
 
@@ -40,13 +38,8 @@ func minVersion(c Command) uint64 {
 
 // rowVersion is minVersion for the restore of a row of a kind. A field that is later than FormatFloor needs a case here.
 func rowVersion(kind uint64, row any) uint64 {
-	switch row := row.(type) {
-	case *state.Meta: // its restore has the effect of a FormatRaise
-		return row.Format
-	case *acl.Policy:
-		return policyVersion(row)
-	case *authmethod.Method:
-		return methodVersion(row)
+	if meta, ok := row.(*state.Meta); ok { // its restore has the effect of a FormatRaise
+		return meta.Format
 	}
 	return aboveFloor(kind)
 }

@@ -7,10 +7,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/people"
 )
 
 // firstRelease is the format version of the first release. Only the numbers above it are consecutive.
@@ -108,23 +105,6 @@ func TestRowVersion_LaterTable(t *testing.T) {
 	for kind, want := range map[uint64]uint64{FormatFloor: 0, FormatFloor + 1: FormatFloor + 1} {
 		if got := rowVersion(kind, &struct{}{}); got != want {
 			t.Errorf("rowVersion(%d) = %d, want %d", kind, got, want)
-		}
-	}
-}
-
-func TestMinVersion_CallAs(t *testing.T) {
-	name := people.CallName{Scope: team, Name: "developers"}.Role()
-	policy := func(role string) *acl.Policy { return &acl.Policy{Rules: people.Rules(role)} }
-	method := func(role string) *authmethod.Method {
-		return &authmethod.Method{Config: map[string]any{people.ConfigKey: map[string]any{"owner": map[string]any{"arn": []any{role}}}}}
-	}
-	for role, want := range map[string]uint64{name: versionCallAs, people.Operator: 0} {
-		got := []uint64{
-			minVersion(PolicySet{Policy: *policy(role)}), minVersion(AuthMethodSet{Method: *method(role)}),
-			rowVersion(0, policy(role)), rowVersion(0, method(role)),
-		}
-		if !slices.Equal(got, slices.Repeat([]uint64{want}, len(got))) {
-			t.Errorf("the formats of the commands and rows for %s are %d, want %d", role, got, want)
 		}
 	}
 }

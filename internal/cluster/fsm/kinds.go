@@ -47,7 +47,6 @@ var extensions = map[uint64]string{
 	156: "a JWT requirement that outlasts the sources of its entry",
 	162: "codes for the reasons of verdicts",
 	163: "service-alarm",
-	165: "the ACL rule caller, and the names of call_as in an auth method",
 }
 
 func init() {

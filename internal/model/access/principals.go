@@ -32,7 +32,7 @@ type settings struct {
 	STSEndpoint, IAMEndpoint             string
 	TaskRoles                            map[string]taskrole.Trust
 	WeakerRoles                          taskrole.WeakerRoles
-	People                               people.Mapping
+	People                               people.Mapping // see newMethod
 
 	BoundIssuer, OIDCDiscoveryURL, JWKSURL, Host string
 	BoundAudiences, JWTValidationPubKeys         []string
@@ -46,6 +46,7 @@ func (d *deriver) newMethod(stored *authmethod.Method) (*method, error) {
 	if err := authmethod.DecodeConfig(stored.Config, &m.settings); err != nil {
 		return nil, err
 	}
+	m.People = people.Stored(m.People).Mapping()
 	terms, err := stored.LoginPolicy()
 	if err != nil {
 		return nil, err

@@ -64,7 +64,7 @@ func TestMapping_RolesWithNames(t *testing.T) {
 		"admin, calling as dev":               {granted: []string{Viewer, dev, Admin, dev}, want: []string{Admin, dev}},
 	} {
 		m := Mapping{"module": {arn: c.granted[:1]}, "setup": {arn: c.granted[1:]}}
-		if got := m.Roles(caller); !slices.Equal(got, c.want) || Title(got) != title || m.Validate() != nil {
+		if got := m.Roles(caller); !slices.Equal(got, c.want) || Title(got) != title || m.Stored().Validate() != nil {
 			t.Errorf("roles for %q = %q (%s), want %q (%s)", c.granted, got, Title(got), c.want, title)
 		}
 	}

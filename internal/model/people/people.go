@@ -2,20 +2,18 @@
 package people
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Names in the auth method of people.
 const (
 	Method    = "lictor-people"
-	ConfigKey = "People"    // holds a Mapping
+	ConfigKey = "People"    // holds a Mapping, as Stored
 	Attribute = "acl_roles" // of an identity: the ACL roles that the Mapping gives it
 )
 
@@ -105,31 +103,6 @@ type Grants map[string][]string
 
 // Mapping has the grants of each owner, such as the Terraform module. An owner replaces only its own.
 type Mapping map[string]Grants
-
-// MappingOf returns the mapping in the Config of an auth method, nil if it has none.
-func MappingOf(config map[string]any) (Mapping, error) {
-	var decoded struct {
-		People Mapping
-		Others map[string]any `mapstructure:",remain"`
-	}
-	err := authmethod.DecodeConfig(config, &decoded)
-	return decoded.People, err
-}
-
-// Validate checks all ARNs and roles.
-func (m Mapping) Validate() error {
-	for owner, grants := range m {
-		for arn, roles := range grants {
-			if _, err := ParseARN(arn); err != nil {
-				return fmt.Errorf("%s[%q]: %w", ConfigKey, owner, err)
-			}
-			if i := slices.IndexFunc(roles, func(role string) bool { return !IsBuiltin(role) }); i >= 0 {
-				return fmt.Errorf("%s[%q][%q]: %q is not a built-in role, such as %s", ConfigKey, owner, arn, roles[i], Viewer)
-			}
-		}
-	}
-	return nil
-}
 
 // ARNs returns the ARNs of all owners, in any order.
 func (m Mapping) ARNs() (arns []string) {

@@ -13,7 +13,7 @@ func TestMapping_Roles(t *testing.T) {
 		},
 		"setup": {iam + "role/ci/deploy": {Operator + "_p_b"}, iam + "user/Bob": {Admin}},
 	}
-	if err := m.Validate(); err != nil {
+	if err := m.Stored().Validate(); err != nil {
 		t.Fatal(err)
 	}
 	for arn, want := range map[string]string{

@@ -162,7 +162,9 @@ func (w People) mapping(stored people.Mapping) people.Mapping {
 // store returns m with the settings and the grants of w.
 func (w People) store(m api.ACLAuthMethod) api.ACLAuthMethod {
 	stored, _ := people.MappingOf(m.Config) // Plan returns the error
-	config := map[string]any{people.ConfigKey: w.mapping(stored), "SingleUseTokens": true, "MaxTokenLifetime": peopleTokenTTL.String()}
+	config := map[string]any{
+		people.ConfigKey: w.mapping(stored).Stored(), "SingleUseTokens": true, "MaxTokenLifetime": peopleTokenTTL.String(),
+	}
 	if w.ServerID != "" && (w.Owner == "" || stored[moduleOwner] == nil) {
 		config[peopleServerIDKey] = w.ServerID + people.HeaderSuffix
 	}
@@ -206,7 +208,7 @@ func (w People) Plan(ctx context.Context, client *api.Client) ([]Change, error) 
 		return p.list, err
 	}
 	settings := w.store(*have)
-	settings.Config[people.ConfigKey] = before // details has a line for each ARN instead
+	settings.Config[people.ConfigKey] = have.Config[people.ConfigKey] // details has a line for each ARN instead
 	d := append(methodDetails(have, &settings), w.details(before, after)...)
 	if len(after) == 0 {
 		return p.deletePeopleMethod(ctx, d)

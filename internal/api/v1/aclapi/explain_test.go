@@ -101,7 +101,7 @@ func TestExplain_OtherTokenNeedsACLRead(t *testing.T) {
 	_, err := e.Explain(apitest.Ctx, reader, aclapi.ExplainRequest{Resource: "keys", Access: "read"})
 	apitest.WantError(t, err, errs.Invalid, `invalid resource "keys": use one of acl, agent, event, identity, `+
 		`intention, key, keyring, mesh, node, operator, peering, query, service, session, `+
-		"controller, revocation, routing, secrets")
+		"controller, revocation, routing, secrets, caller")
 	_, err = e.Explain(apitest.Ctx, reader, aclapi.ExplainRequest{Resource: "key", Access: "reads"})
 	apitest.WantError(t, err, errs.Invalid, `invalid access "reads": use read, list, write or write-prefix`)
 }

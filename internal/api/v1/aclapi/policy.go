@@ -13,7 +13,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -92,11 +91,6 @@ func (e *Policies) create(ctx context.Context, p acl.Policy) (*acl.Policy, error
 
 // save stores p and returns the stored policy.
 func (e *Policies) save(ctx context.Context, p acl.Policy, ifIndex uint64) (*acl.Policy, error) {
-	// lictor setup of 0.7.0 takes each role in the mapping of people that it does not know for a viewer, also those of the module.
-	if people.IsOfCallAs(p.Name) && p.Rules == acl.ViewerRules() {
-		return nil, errs.Errorf(errs.Invalid, "the policy %s belongs to the setting call_as, and this would make its people viewers: "+
-			"use the lictor of the servers' release", p.Name)
-	}
 	p.SetHash()
 	if _, err := e.Raft.Propose(ctx, fsm.PolicySet{Policy: p, IfIndex: ifIndex}); err != nil {
 		return nil, err

@@ -153,11 +153,15 @@ func (f *SetupFile) terraformPeople(block func(kind, name string, lines ...strin
 		block("consul_acl_role", role.Name, "name = "+quote(role.Name), "description = "+quote(role.Description),
 			"policies = ["+policyIDs[role.Name]+"]")
 	}
-	m, grants := r.Methods[0], map[string]any{}
-	for arn, roles := range m.Config[people.ConfigKey].(people.Mapping)[owner] {
-		grants[arn] = roles
+	m, parts := r.Methods[0], map[string]any{}
+	for key, stored := range m.Config[people.ConfigKey].(people.Stored) {
+		grants := map[string]any{}
+		for arn, roles := range stored {
+			grants[arn] = roles
+		}
+		parts[key] = grants
 	}
-	m.Config[people.ConfigKey] = map[string]any{owner: grants}
+	m.Config[people.ConfigKey] = parts
 	block("consul_acl_auth_method", "people", "name = "+quote(m.Name), "type = "+quote(m.Type), "description = "+quote(m.Description),
 		"config_json = jsonencode("+tfValue(m.Config)+")", "max_token_ttl = "+quote(m.MaxTokenTTL.String()))
 	for _, rule := range r.Rules {
