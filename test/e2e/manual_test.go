@@ -50,6 +50,7 @@ var notTyped = map[string]string{
 	"ecs/setup-by-hand.md: a registry":                         "the local AWS has no ECR; TestPublish_TagsNeverMove has a fake one",
 	"ecs/setup-by-hand.md: nothing that anybody wants to keep": ".ci/manual types it",
 
+	"access/laptop.md: a control plane":       "TestLaptop in test/shop runs it",
 	"ecs/day-two.md: a control plane":         "TestDayTwo in test/migration types them",
 	"ecs/outside-callers.md: a control plane": "TestOutsideCallers in test/migration types them",
 
