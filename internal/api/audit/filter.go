@@ -65,7 +65,7 @@ const AcceptedReports = "accepted-reports"
 // among them, since they set the weights of tasks.
 var statusReports = []string{
 	"proxy.report", "agent.connect.calls",
-	"controller.addresses.report", "controller.load_balancers.report", "controller.services.report",
+	"controller.addresses.report", "controller.load_balancers.report", "controller.services.report", "controller.sidecars.report",
 }
 
 // filter selects the operations of a sink.
