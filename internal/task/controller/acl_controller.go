@@ -226,6 +226,7 @@ func (c *controller) run(ctx context.Context) {
 		watcher.Go(func() { c.deployments.Run(ctx) })
 	}
 
+	c.reportSidecars(ctx) // calls from laptops wait for it, and the controller of managed servers starts with each leader
 	pause, wait := retry.Backoffs[retry.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval

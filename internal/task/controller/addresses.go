@@ -16,7 +16,7 @@ import (
 // addressLister lists the addresses of the cluster's tasks.
 type addressLister interface {
 	addresses(ctx context.Context) ([]taskowner.Task, error)
-	sidecars(ctx context.Context, ids []string) (map[string]netip.AddrPort, error)
+	sidecars(ctx context.Context, registered []string) (map[string]netip.AddrPort, error)
 }
 
 // reportAddresses sends the addresses of the tasks if the servers want them, as they do during a move. Otherwise it does not call ECS.

@@ -38,7 +38,7 @@ type ecsAPI struct {
 
 	stoppedTasks map[string]*awsapi.Task   // by ID; see crashLoops
 	addressByID  map[string]taskowner.Task // of running tasks
-	sidecarByID  map[string]netip.AddrPort // of registered tasks; invalid for one without a sidecar
+	sidecarByID  map[string]netip.AddrPort // invalid for a task without a sidecar
 }
 
 func newECSAPI(ctx context.Context, region, cluster string) (*ecsAPI, error) {

@@ -3,8 +3,8 @@ package controller
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -13,15 +13,14 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
-// reportSidecars tells the servers where ECS has the registered tasks. It sends in every round, since a new leader has no report.
+// reportSidecars tells the servers where ECS has the sidecars. It sends in every round, since a new leader has no report.
 func (c *controller) reportSidecars(ctx context.Context) {
-	registered := c.registered.Load()
-	if c.addresses == nil || registered == nil || c.noReports {
+	if c.addresses == nil || c.noReports {
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
-	tasks, err := c.addresses.sidecars(bounded, *registered)
+	tasks, err := c.addresses.sidecars(bounded, *cmp.Or(c.registered.Load(), new([]string)))
 	if sendErr := c.put(bounded, "sidecars", taskaddress.Report{Tasks: tasks}, nil); !aclsetup.IsMissing(sendErr) { // 0.7.0 lacks the route
 		err = cmp.Or(err, sendErr)
 	}
@@ -30,9 +29,12 @@ func (c *controller) reportSidecars(ctx context.Context) {
 	}
 }
 
-// sidecars returns the addresses of the tasks in ids that have a sidecar, after an error those that it knows. It describes a task
-// only until that has its address, which never changes.
-func (e *ecsAPI) sidecars(ctx context.Context, ids []string) (map[string]netip.AddrPort, error) {
+// sidecars returns the addresses of the tasks that have a sidecar, after an error those that it knows. ECS lists a task as running
+// long before it gets calls, but not while a load balancer drains it, so the registered ones count too. A task is described only
+// until it has its address, which never changes.
+func (e *ecsAPI) sidecars(ctx context.Context, registered []string) (map[string]netip.AddrPort, error) {
+	running, _, listErr := e.list(ctx, taskmeta.Running, 0)
+	ids := slices.Compact(slices.Sorted(slices.Values(slices.Concat(running, registered))))
 	known := map[string]netip.AddrPort{}
 	var unknown []string
 	for _, id := range ids {
@@ -43,9 +45,6 @@ func (e *ecsAPI) sidecars(ctx context.Context, ids []string) (map[string]netip.A
 		}
 	}
 	described, _, err := e.aws.DescribeTasks(ctx, e.cluster, unknown, "TAGS")
-	if err != nil {
-		err = fmt.Errorf("describe the tasks: %w", err)
-	}
 	for _, t := range described {
 		if address := sidecarOf(t); address.IsValid() || t.LastStatus == taskmeta.Running {
 			known[taskmeta.ResourceName(t.TaskARN)] = address
@@ -59,7 +58,7 @@ func (e *ecsAPI) sidecars(ctx context.Context, ids []string) (map[string]netip.A
 			valid[id] = address
 		}
 	}
-	return valid, err
+	return valid, cmp.Or(listErr, err)
 }
 
 // sidecarOf returns an invalid address for a task without a sidecar, or without its own network interface.

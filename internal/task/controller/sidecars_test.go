@@ -18,19 +18,22 @@ func TestSidecars_OnlyTasksWithOne(t *testing.T) {
 		}
 		return task.ID
 	}
-	web, plain := start("127.0.0.2", "web", "consul-ecs"), start("127.0.0.3", "db", "logs")
-	start("127.0.0.4", "unregistered", "consul-ecs")
+	web := start("127.0.0.2", "web", "consul-ecs")
+	start("127.0.0.3", "db", "logs")
 	want := map[string]netip.AddrPort{web: netip.MustParseAddrPort("127.0.0.2:20000")}
-	report := func(ids ...string) {
-		if got, err := c.ecs.sidecars(t.Context(), ids); err != nil || !maps.Equal(got, want) {
-			t.Errorf("sidecars(%q) = %v, %v, want %v", ids, got, err, want)
+	report := func(registered ...string) {
+		t.Helper()
+		if got, err := c.ecs.sidecars(t.Context(), registered); err != nil || !maps.Equal(got, want) {
+			t.Errorf("sidecars(%q) = %v, %v, want %v", registered, got, err, want)
 		}
 	}
 
-	report(web, plain, strings.Repeat("0", 32), "no ID")
-	if calls := c.calls(func() { report(web, plain) }); calls != 0 {
-		t.Errorf("the second report took %d requests to ECS, want none", calls)
+	report(strings.Repeat("0", 32), "no ID")
+	if calls := c.calls(func() { report(web) }); calls != 1 {
+		t.Errorf("the second report took %d requests to ECS, want only the list", calls)
 	}
+	c.aws.StopTask(web)
+	report(web)
 	clear(want)
-	report(plain)
+	report()
 }
