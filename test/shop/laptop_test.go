@@ -26,7 +26,7 @@ const (
 	developers = "developers" // in call_as
 	laptopRun  = "lictor connect -cluster " + controlplane.Cluster + " lictor run -service " + developers
 
-	// laptopTimeout is the deadline of a call. The first ones to a new task wait for the controller's next report, for up to 10 s.
+	// laptopTimeout is the deadline of a call. Tasks start within a round of the controller here, so the first calls can wait for it.
 	laptopTimeout = 15 * time.Second
 )
 
