@@ -24,7 +24,7 @@ func Tunnel(use func(client relay.Side), end func()) Stream {
 		if early.Flush() != nil {
 			return
 		}
-		_ = conn.SetDeadline(time.Time{}) // fails if the connection is closed
+		_ = conn.SetDeadline(time.Time{})              // fails if the connection is closed
 		data, _ := early.Peek(early.Reader.Buffered()) // it needs no read
 		use(&earlySide{Side: sideOf(conn), data: data})
 	}

@@ -116,9 +116,8 @@ func requireLeaf(caller acl.Caller, s tenancy.Scope, service string) error {
 
 // Sign signs a leaf certificate for the service in the request, or in the CSR's only URI. The service has to be in this
 // cluster and datacenter. Sign needs service:write or caller:write on the service, or mesh:write for mesh gateways. The leaf has only
-// verified names. Sign returns
-// errs.Throttled above the configured rate, and errs.Unavailable before the mesh CA has a root or if this server cannot
-// catch up with the leader: a leaf outlives the token, so the server has to know of deleted tokens before it signs.
+// verified names. Sign returns errs.Throttled above the configured rate, and errs.Unavailable before the mesh CA has a root or if this
+// server cannot catch up with the leader: a leaf outlives the token, so the server has to know of deleted tokens before it signs.
 func (e *Leafs) Sign(ctx context.Context, caller acl.Caller, req LeafRequest) (*LeafAnswer, error) {
 	csr, err := req.Read()
 	if err != nil {

@@ -102,7 +102,9 @@ func wantNoConnection(t *testing.T, l net.Listener) {
 func TestOpen_RefusesWithoutConnecting(t *testing.T) {
 	task, taskAt := listen(t)
 	mock, mockAt := listen(t)
-	registered := func(change func(*catalog.Instance)) func(*world) { return func(w *world) { w.register(taskAt, change) } }
+	registered := func(change func(*catalog.Instance)) func(*world) {
+		return func(w *world) { w.register(taskAt, change) }
+	}
 	entry := func(text string) func(*world) { return func(w *world) { w.Set(tenancy.Default, text) } }
 	const noName, noIntention = "lacks permission 'caller:write'", "no intention allows developers to call api"
 
@@ -123,11 +125,11 @@ func TestOpen_RefusesWithoutConnecting(t *testing.T) {
 		{"a denial", entry(strings.Replace(allow, "allow", "deny", 1)), "the intention from developers to api denies"},
 		{"audit mode", entry(strings.Replace(allowWeb, `"Sources"`, `"Mode":"audit","Sources"`, 1)), noIntention},
 		{"an unknown instance", func(w *world) { w.request.ID = "other" }, "has no sidecar"},
-		{"an unreadable instance", func(w *world) { w.person = w.Caller(tenancy.Default, strings.TrimSuffix(developer, reads)) }, "has no sidecar"},
+		{"no service:read", func(w *world) { w.person = w.Caller(tenancy.Default, strings.TrimSuffix(developer, reads)) }, "has no sidecar"},
 		{"no sidecar", registered(func(i *catalog.Instance) { i.Kind, i.Proxy = "", catalog.Proxy{} }), "has no sidecar"},
 		{"an unproven task", registered(func(i *catalog.Instance) { i.ProvenTask = "" }), "no ECS task has registered it"},
 		{"the ID of another task", registered(func(i *catalog.Instance) { i.ProvenTask = strings.Repeat("a", 32) }), "no ECS task has"},
-		{"another port", func(w *world) { w.register(mockAt, func(*catalog.Instance) {}) }, "but ECS has the task's sidecar at " + taskAt.String()},
+		{"another port", func(w *world) { w.register(mockAt, func(*catalog.Instance) {}) }, "the task's sidecar at " + taskAt.String()},
 		{"another address", registered(func(i *catalog.Instance) { i.Address = "127.0.0.2" }), "but ECS has the task's sidecar at"},
 		{"a host name", registered(func(i *catalog.Instance) { i.Address = "localhost" }), "but ECS has the task's sidecar at"},
 		{"a server in a VPC, another port", func(w *world) { w.relay.OnLoopback = false }, "they connect only to port 20000"},
