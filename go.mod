@@ -14,20 +14,20 @@ require (
 	github.com/DataDog/datadog-go/v5 v5.9.1
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/aws/aws-sdk-go-v2 v1.52.1
+	github.com/aws/aws-sdk-go-v2 v1.52.2
 	github.com/aws/aws-sdk-go-v2/config v1.34.9
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.9
-	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.23
-	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v0.6.13
-	github.com/aws/aws-sdk-go-v2/service/cloudwatch v1.79.6
-	github.com/aws/aws-sdk-go-v2/service/ecs v1.109.5
-	github.com/aws/aws-sdk-go-v2/service/elasticloadbalancingv2 v1.68.5
-	github.com/aws/aws-sdk-go-v2/service/iam v1.72.6
-	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.8
-	github.com/aws/aws-sdk-go-v2/service/secretsmanager v1.53.6
-	github.com/aws/aws-sdk-go-v2/service/sns v1.50.6
-	github.com/aws/aws-sdk-go-v2/service/sts v1.57.9
-	github.com/aws/smithy-go v1.35.0
+	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.24
+	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v1.0.0
+	github.com/aws/aws-sdk-go-v2/service/cloudwatch v1.79.10
+	github.com/aws/aws-sdk-go-v2/service/ecs v1.109.9
+	github.com/aws/aws-sdk-go-v2/service/elasticloadbalancingv2 v1.68.10
+	github.com/aws/aws-sdk-go-v2/service/iam v1.72.10
+	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.10
+	github.com/aws/aws-sdk-go-v2/service/secretsmanager v1.53.10
+	github.com/aws/aws-sdk-go-v2/service/sns v1.50.10
+	github.com/aws/aws-sdk-go-v2/service/sts v1.57.10
+	github.com/aws/smithy-go v1.35.1
 	github.com/cncf/xds/go v0.0.0-20260202195803-dba9d589def2
 	github.com/coreos/go-systemd/v22 v22.8.0
 	github.com/envoyproxy/go-control-plane/envoy v1.40.1-0.20261014170222-9c4befd3c419
@@ -88,14 +88,14 @@ require (
 	github.com/apparentlymart/go-textseg/v15 v15.0.0 // indirect
 	github.com/apparentlymart/go-textseg/v17 v17.0.1 // indirect
 	github.com/armon/go-metrics v0.4.1 // indirect
-	github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.8.5 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.26 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.26 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.36 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.26 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.8 // indirect
+	github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.8.7 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.27 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.27 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.27 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.37 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.28 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.27 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.9 // indirect
 	github.com/aws/aws-sdk-go-v2/service/signin v1.16.9 // indirect
 	github.com/aws/aws-sdk-go-v2/service/sso v1.41.9 // indirect
 	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.46.9 // indirect
