@@ -13,6 +13,9 @@ import (
 
 // ParseUpstream parses a value of the flag -upstream: name:[ip:]port.
 func ParseUpstream(text string, scope tenancy.Scope) (builtinproxy.Upstream, error) {
+	if strings.Contains(text, ",") {
+		return builtinproxy.Upstream{}, fmt.Errorf("-upstream takes one service, not %q: repeat the flag", text)
+	}
 	name, bind, _ := strings.Cut(text, ":")
 	if !strings.Contains(bind, ":") {
 		bind = "127.0.0.1:" + bind

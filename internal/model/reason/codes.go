@@ -39,6 +39,7 @@ const (
 	ScopeNotFound        Code = "SCOPE_NOT_FOUND"        // the partition or namespace does not exist, or is being deleted
 	ServiceNotRegistered Code = "SERVICE_NOT_REGISTERED" // the service of a check is not in the catalog
 	IndexStale           Code = "INDEX_STALE"            // an operation of a transaction has another index than the stored object
+	TaskUnreachable      Code = "TASK_UNREACHABLE"       // the relay has no address of the task, or cannot connect to it
 )
 
 // Codes about the cluster.

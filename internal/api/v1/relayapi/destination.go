@@ -90,10 +90,10 @@ func (a *API) awaitReport(ctx context.Context, i *catalog.Instance) (netip.AddrP
 		case err != nil:
 			err = errs.Errorf(errs.Unavailable, unknown+"the leader has it, and does not respond: %v", i.Label(), i.Identity(), err)
 		case result.Reported:
-			err = errs.Errorf(errs.Unavailable, unknown+"the controller of %s finds no such task with a sidecar and its own network interface",
+			err = unreachable(unknown+"the controller of %s finds no such task with a sidecar and its own network interface",
 				i.Label(), i.Identity(), i.Cluster())
 		default:
-			err = errs.Errorf(errs.Unavailable, unknown+"no controller reports the tasks of %s. It needs one of the servers' release; "+
+			err = unreachable(unknown+"no controller reports the tasks of %s. It needs one of the servers' release; "+
 				"lictor doctor checks that it runs", i.Label(), i.Identity(), i.Cluster())
 		}
 		return netip.AddrPort{}, err

@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -90,13 +91,18 @@ func (a *API) Open(ctx context.Context, caller acl.Caller, req Request) (_ *Conn
 
 	c.task, err = (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address.String())
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-		return nil, errs.Errorf(errs.Unavailable, "%s of %s does not respond at %s: its security group has to admit that of the servers "+
+		return nil, unreachable("%s of %s does not respond at %s: its security group has to admit that of the servers "+
 			"at this port, as the task_security_group does", sidecar.Label(), c.to, address)
 	}
 	if err != nil {
-		return nil, errs.Errorf(errs.Unavailable, "cannot connect to %s of %s: %w", sidecar.Label(), c.to, err)
+		return nil, unreachable("cannot connect to %s of %s: %w", sidecar.Label(), c.to, err)
 	}
 	return c, nil
+}
+
+// unreachable returns an error after which a client tries another task. After other errors of this kind it tries the same again.
+func unreachable(format string, args ...any) error {
+	return reason.With(reason.TaskUnreachable, errs.Errorf(errs.Unavailable, format, args...))
 }
 
 // findSidecar returns the registration that req names, once this server has the latest state.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -205,7 +206,15 @@ func (o *options) prepareLogin(ctx context.Context, env *command.Env, s *session
 
 // serve reports that the ports are open, and waits for the end of ctx or of a person's login.
 func (o *options) serve(ctx context.Context, env *command.Env, s *session) error {
-	command.Fprintf(env.Err, "Forwarding calls as %s until SIGTERM.\n", o.service)
+	end := "SIGTERM"
+	if s.person != nil {
+		var ports []string
+		for _, u := range s.upstreams {
+			ports = append(ports, u.Service+" at "+u.Bind.Addr)
+		}
+		end = "Ctrl-C: " + strings.Join(ports, ", ")
+	}
+	command.Fprintf(env.Err, "Forwarding calls as %s until %s.\n", o.service, end)
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 		return fmt.Errorf("failed to notify systemd: %w", err)
 	}

@@ -84,7 +84,8 @@ func explainLogin(err error, servers settings) error {
 	response, _ := errors.AsType[api.StatusError](err)
 	switch {
 	case retry.ClassOf(err) == retry.Refused:
-		return fmt.Errorf("login denied: %s", awsapi.ErrorMessage(cmp.Or(response.Body, err.Error())))
+		return fmt.Errorf("login denied: a person runs this command inside lictor connect, or with -relay after lictor login. "+
+			"For a machine: %s", awsapi.ErrorMessage(cmp.Or(response.Body, err.Error())))
 	case errors.Is(err, serverlink.ErrUnresolved), errors.Is(err, serverlink.ErrUnreachable):
 		return fmt.Errorf("cannot reach the servers at %s: %s. This machine needs the DNS of their VPC, a route into it, and the "+
 			"task_security_group. On a laptop, run the command inside lictor connect", servers.Addr, err.Error())

@@ -6,13 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -65,13 +71,43 @@ func (p *person) send(ctx context.Context, call apiconn.Call) (io.ReadCloser, er
 
 // explainDenial returns the cause if the servers have denied the person's token, otherwise nil. It does not wrap err, for which the
 // general hints would advise another token.
-func (p *person) explainDenial(err error) error {
+func (p *person) explainDenial(ctx context.Context, err error) error {
 	switch {
 	case reason.Is(err, reason.TokenNotFound):
 		return errLoginEnded
 	case reason.Is(err, reason.PermissionMissing):
-		return fmt.Errorf("your login may not call as %s. Check -service and -namespace. To give you that name, an admin adds your IAM "+
+		if names := p.names(ctx); names != "" {
+			return fmt.Errorf("your login may not call as %s, only as %s: correct -service, -namespace or -partition, or ask an admin "+
+				"for the name in call_as", p.caller, names)
+		}
+		return fmt.Errorf("your login may not call as %s. To give you that name, an admin adds your IAM "+
 			"role to call_as, in the module control-plane or for lictor setup; then log in again", p.caller)
 	}
 	return nil
+}
+
+// names returns those that call_as gives to the login, "" for none and after an error.
+func (p *person) names(ctx context.Context) string {
+	var token api.ACLToken
+	_, _ = p.in(tenancy.Default).Raw(ctx, p.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/acl/token/self"}, &token)
+	var names []string
+	for _, role := range token.Roles {
+		if name, ok := people.CallNameOf(role.Name); ok {
+			names = append(names, name.String())
+		}
+	}
+	return strings.Join(names, " or ")
+}
+
+// checkRegistered returns a refusal if the catalog lacks a service, since a person should not have to wait for a typing error.
+func (p *person) checkRegistered(ctx context.Context, s configentry.Service) error {
+	var services map[string][]string
+	if _, err := p.in(s.Scope).Raw(ctx, p.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/catalog/services"}, &services); err != nil {
+		return err
+	}
+	names := slices.Sorted(maps.Keys(services))
+	if slices.ContainsFunc(names, func(name string) bool { return tenancy.SameName(name, s.Name) }) {
+		return nil
+	}
+	return refusal{status: http.StatusForbidden, text: fmt.Sprintf("%s has no instance%s", s, strict.Suggest(s.Name, names...))}
 }

@@ -58,7 +58,7 @@ func (s *session) awaitUpstreams(ctx context.Context) error {
 	return nil
 }
 
-// isRefused reports whether a server has denied a relayed connection.
+// isRefused reports whether the servers will not relay a connection, however long one waits.
 func isRefused(err error) bool {
 	refused, _ := errors.AsType[refusal](err)
 	return refused.status == http.StatusForbidden
@@ -72,6 +72,11 @@ func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) er
 		return s.checkIntention(ctx, configentry.Service{Name: to.Service, Scope: to.Scope})
 	})
 	name := configentry.Service{Name: u.Service, Scope: u.Scope}
+	if errors.Is(err, builtinproxy.ErrNoInstance) && s.person != nil {
+		if err := s.person.checkRegistered(ctx, name); err != nil {
+			return err
+		}
+	}
 	refused, responded := errors.AsType[refusal](err)
 	switch {
 	case responded: // the other instances would repeat it

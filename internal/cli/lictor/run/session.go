@@ -52,7 +52,7 @@ func (s *session) proxyConfig() builtinproxy.Config {
 	openStream := config.Agent
 	config.Agent = func(ctx context.Context, csr string) (io.ReadCloser, error) {
 		stream, err := openStream(ctx, csr)
-		if denial := s.person.explainDenial(err); denial != nil { // only a new login helps, so the proxy must not retry
+		if denial := s.person.explainDenial(ctx, err); denial != nil { // only a new login helps, so the proxy must not retry
 			s.proxy.Revoke()
 			s.denied <- denial
 			<-ctx.Done()

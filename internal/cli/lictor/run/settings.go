@@ -57,8 +57,8 @@ func (s *settings) register(flags *flag.FlagSet) {
 		"The `namespace` of the service (env: CONSUL_NAMESPACE; default: the one that the login assigns)")
 }
 
-var errNoServers = errors.New("the servers' address is unknown: run terraform output -json pipeline_settings > " + defaultFile +
-	", or set -config, -http-addr or CONSUL_HTTP_ADDR")
+var errNoServers = errors.New("the servers' address is unknown. On a laptop, put lictor connect before this command. On a machine in " +
+	"the VPC, run terraform output -json pipeline_settings > " + defaultFile + ", or set -config, -http-addr or CONSUL_HTTP_ADDR")
 
 // conn returns the connection of a person, to which the variables apply as in other commands.
 func (s settings) conn() apiconn.Conn {

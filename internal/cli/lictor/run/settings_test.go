@@ -87,6 +87,8 @@ func TestRun_BadInput(t *testing.T) {
 		{flags: "-upstream api:1234", want: "-service is required"},
 		{flags: "-service a", want: "at least one -upstream"},
 		{flags: "-service a -upstream api", want: "-upstream must be name:[ip:]port"},
+		{flags: "-service a -upstream api:1234,db:5432", want: "repeat the flag"},
+		{flags: "-service a -upstream api:1234", want: "put lictor connect before"},
 		{flags: "-service a -upstream api:0", want: "-upstream must be name:[ip:]port"},
 		{flags: "-service a -upstream api:1234 -upstream db:1234", want: "api and db both have the address 127.0.0.1:1234"},
 		{flags: "-service a -upstream api:1234 -timeout 0", want: "-timeout must be positive"},
