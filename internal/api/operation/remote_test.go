@@ -126,6 +126,7 @@ func newEmptyResolver() *operation.Resolver {
 
 // Client agents of 0.7.0 cannot parse the rule caller, and would deny everything to a person who has a name.
 func TestDescribe_OmitsNamesOfCallAs(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	name := people.CallName{Scope: tenancy.Default, Name: "developers"}.Role()
 	var links []acl.Link
