@@ -7,6 +7,7 @@
 //
 // The file of -record gets a line for each test, with tabs between its result, package, name and seconds. Each message that a test
 // logs after "REPORT: " has a line with "report" and the text. The first and last messages of a failed test have lines with "message".
+// Each line of the error that ends the run has one with "problem".
 package main
 
 import (
@@ -63,7 +64,8 @@ func runCommand() error {
 }
 
 // run runs those tests of the packages that have one of the jobs, in the tier of the last job.
-func (r runner) run(jobs, packages []string) error {
+func (r runner) run(jobs, packages []string) (err error) {
+	defer func() { r.recordProblems(err) }()
 	level, err := tier.Of(jobs[len(jobs)-1])
 	if err != nil {
 		return err
@@ -118,6 +120,16 @@ func (r runner) selectionArgs(level tier.Tier, tests []declaredTest) []string {
 		tags += ",short"
 	}
 	return append([]string{"-tags", tags, "-run", "^(" + strings.Join(names, "|") + ")$"}, packages...)
+}
+
+// recordProblems lets the results name the cause also where no test has failed.
+func (r runner) recordProblems(err error) {
+	if err == nil {
+		return
+	}
+	for line := range strings.Lines(err.Error()) {
+		r.recordLine("problem", testID{}, strings.Join(strings.Fields(line), " "))
+	}
 }
 
 func (r runner) recordLine(kind string, test testID, value any) {
