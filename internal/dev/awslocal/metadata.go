@@ -25,6 +25,12 @@ type taskMetadata struct {
 	AvailabilityZone   string
 	AvailabilityZoneID string
 	LaunchType         string
+	Limits             taskLimits `json:",omitzero"`
+}
+
+type taskLimits struct {
+	CPU    float64 `json:",omitzero"` // vCPUs
+	Memory int64   `json:",omitzero"` // MiB
 }
 
 type containerMetadata struct {
@@ -99,6 +105,7 @@ func (t *task) metadata() taskMetadata {
 		AvailabilityZone:   t.spec.Zone,
 		AvailabilityZoneID: zoneID(t.role.account, t.spec.Region, t.spec.Zone),
 		LaunchType:         t.spec.LaunchType,
+		Limits:             taskLimits{CPU: float64(t.spec.CPUUnits) / 1024, Memory: t.spec.MemoryMiB},
 	}
 	if t.spec.LaunchType == taskdef.EC2 {
 		m.Cluster = t.spec.Cluster

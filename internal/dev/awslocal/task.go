@@ -64,6 +64,8 @@ type TaskSpec struct {
 	Region     string               // default is "us-east-1"
 	Zone       string               // availability zone, one of the region's three; default is the first
 	LaunchType string               // default is "FARGATE"; with "EC2" the metadata has the name of the cluster instead of its ARN
+	CPUUnits   int64                // of the task; 0 is no limit
+	MemoryMiB  int64                // of the task; 0 is no limit
 	IPv4       string               // address of the network interface; default is 127.0.0.1
 	Containers []string             // names; default is one container with the name of the family
 	Optional   []string             // names of the containers that are not essential

@@ -196,6 +196,22 @@ func TestTaskMetadata(t *testing.T) {
 	}
 }
 
+func TestTaskMetadata_Limits(t *testing.T) {
+	s := start(t, Demo(), Options{})
+	for want, spec := range map[string]TaskSpec{
+		`{"CPU":0.25,"Memory":512}`: {CPUUnits: 256, MemoryMiB: 512},
+		`{"Memory":512}`:            {MemoryMiB: 512},
+		``:                          {},
+	} {
+		spec.Role = "arn:aws:iam::123456789012:role/consul-ecs/api"
+		var got struct{ Limits json.RawMessage }
+		get(t, startTask(t, s, spec).MetadataURI+"/task", &got)
+		if string(got.Limits) != want {
+			t.Errorf("with %d CPU units and %d MiB, Limits = %s, want %s", spec.CPUUnits, spec.MemoryMiB, got.Limits, want)
+		}
+	}
+}
+
 func TestStartTask_Invalid(t *testing.T) {
 	f := Demo()
 	f.Accounts[0].Roles = append(f.Accounts[0].Roles, Role{Name: "untrusting", ID: "AROADEMO00UNTRUSTING1"})

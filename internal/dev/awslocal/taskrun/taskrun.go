@@ -187,7 +187,7 @@ func (r *Runner) newTask(spec Spec) (*Task, error) {
 	started := awslocal.TaskSpec{
 		Role: d.TaskRoleARN, Cluster: spec.Cluster, Family: d.Family, Revision: spec.Revision, Region: cmp.Or(spec.Region, "us-east-1"),
 		Zone: spec.Zone, LaunchType: spec.LaunchType, Group: spec.Group, StartedBy: spec.StartedBy, Tags: map[string]string{},
-		Images: map[string]string{}, Bindings: map[string][]awslocal.Binding{},
+		Images: map[string]string{}, Bindings: map[string][]awslocal.Binding{}, CPUUnits: d.CPUUnits(), MemoryMiB: d.MemoryMiB(),
 		Access: spec.Access, Pending: true, Stop: func(reason string) { t.Stop(reason) },
 	}
 	for _, tag := range d.Tags {
