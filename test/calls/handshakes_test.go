@@ -26,6 +26,7 @@ func TestHandshakes_Overload(t *testing.T) {
 	targets := []*target{{name: "small", protocol: "tcp"}, {name: "large", protocol: "tcp"}}
 	const small, large = 0, 1
 	publish(t, system, targets)
+	system.TurnOffReuse(t)
 	startEmptyApp(t, system, "small", nil)
 	startEmptyApp(t, system, "large", withTwoCores)
 	smallCaller := launchCaller(t, system, proxy{name: "small"}, round{upstreams: true, limitCallers: true}, targets)
@@ -60,6 +61,7 @@ func TestHandshakes_Burst(t *testing.T) {
 	system := newSystem(t, harness.Config{QuarterCore: true})
 	targets := []*target{{name: "small", protocol: "tcp"}}
 	publish(t, system, targets)
+	system.TurnOffReuse(t)
 	startEmptyApp(t, system, "small", nil)
 	caller := launchCaller(t, system, proxy{name: "large"}, round{upstreams: true}, targets)
 	call := newConnectionCall(t, []*harness.Task{caller}, 0)

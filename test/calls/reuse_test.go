@@ -21,7 +21,6 @@ func TestReuse_ColdBurst(t *testing.T) {
 	system := newSystem(t, harness.Config{QuarterCore: true})
 	targets := []*target{{name: "small", protocol: "tcp"}}
 	publish(t, system, targets)
-	system.ReuseConnections(t)
 	startEmptyApp(t, system, "small", nil)
 	caller := launchCaller(t, system, proxy{name: "small"}, round{upstreams: true, limitCallers: true}, targets)
 	call := newConnectionCall(t, []*harness.Task{caller}, 0)
@@ -103,7 +102,6 @@ func TestReuse_Stall(t *testing.T) {
 	for _, p := range []stallPair{pooled, direct, unpooled} {
 		p.start(t, system)
 	}
-	system.ReuseConnections(t)
 
 	failed := map[stallPair]int{}
 	for round := range 3 {

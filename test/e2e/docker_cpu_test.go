@@ -80,13 +80,13 @@ func TestDocker_CPUShares(t *testing.T) {
 	calls, work := direct(true)
 	compare("a pool", true, calls, work, 0.9)
 	calls, work = direct(false)
-	compare("a connection for each call", false, calls, work, 0.7) // measured: 0.76, for the time of the handshakes
+	compare("a connection for each call", false, calls, work, 0.8) // measured: 0.86
 
-	reuse := &api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: api.ProxyConfigGlobal, Config: map[string]any{"reuse_connections": true}}
-	if _, _, err := w.api.ConfigEntries().Set(reuse, nil); err != nil {
+	off := &api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: api.ProxyConfigGlobal, Config: map[string]any{"reuse_connections": false}}
+	if _, _, err := w.api.ConfigEntries().Set(off, nil); err != nil {
 		t.Fatal(err)
 	}
-	compare("the same with reuse_connections", false, calls, work, 0.8) // measured: 0.86
+	compare("the same without reuse", false, calls, work, 0.7) // measured: 0.76, for the time of the handshakes
 }
 
 // whileHealthyAndBusy is whileBusy for a new task with the generated shares. Calls fail while a health check times out.

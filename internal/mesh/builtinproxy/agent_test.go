@@ -24,7 +24,6 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -57,7 +56,6 @@ type fakeAgent struct {
 	importers  []proxycfg.Peer                 // clusters to which all services are exported
 	peers      map[string]proxycfg.PeerService // destinations of upstreams, by peering
 	upstream   func(*proxycfg.Upstream)        // completes each upstream; may be nil
-	reuses     map[string]bool                 // the services with reuse_connections
 	down       bool
 
 	revocations *ca.Revocations
@@ -141,9 +139,6 @@ func (a *fakeAgent) snapshotLine(s Settings, csr string) ([]byte, <-chan struct{
 		Proxy: catalog.Service{Kind: catalog.KindConnectProxy, Scope: s.Scope, Proxy: catalog.Proxy{DestinationServiceName: s.Service}},
 	}
 	snapshot.Revocations = a.revocations
-	if a.reuses[s.Service] {
-		snapshot.Proxy.Proxy.Config = map[string]any{envoyconfig.ReuseKey: true}
-	}
 	if a.hasRegistration(s.Service) {
 		snapshot.Proxy = *a.registered
 	}

@@ -270,13 +270,13 @@ func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSock
 	}
 	accepted()
 	conn := reuse.NewConn(relay.NewConn(raw))
-	unchanged := d.proxy.identity.Unchanged()
+	remaining := d.proxy.identity.BeginHandshake()
 	if err := d.handshake(ctx, c.to, conn.Socket); err != nil {
 		_ = raw.Close()
 		return nil, fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	if meshtls.IsLink(conn.Socket) {
-		d.proxy.links.Adopt(conn, c.linkKey(), unchanged)
+		d.proxy.links.Adopt(conn, c.linkKey(), remaining)
 	}
 	return conn, nil
 }

@@ -139,12 +139,12 @@ func (in *public) authenticate(ctx context.Context, remote *reuse.Conn) (meshtls
 	if remote.Socket.TLS != nil {
 		return in.reopen(ctx, remote)
 	}
-	unchanged := in.proxy.identity.Unchanged()
+	remaining := in.proxy.identity.BeginHandshake()
 	source, err := in.handshake(ctx, remote.Socket)
 	if err != nil {
 		in.logHandshakeError(remote.Socket.Raw(), err)
 	} else if meshtls.IsLink(remote.Socket) {
-		in.links.Adopt(remote, unchanged)
+		in.links.Adopt(remote, remaining)
 	}
 	return source, err
 }

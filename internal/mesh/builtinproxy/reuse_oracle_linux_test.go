@@ -242,7 +242,7 @@ func TestReuse_SameAsPlainTCP(t *testing.T) {
 		return &scriptPath{application: application, address: application.Addr().String(), known: map[*connection]bool{}}
 	}
 	plain, mesh := newPath(), newPath()
-	a := newReusingAgent(t)
+	a := newAgent(t)
 	api := a.start(Config{Settings: publicFor("api", mesh.address)})
 	web := a.caller(Config{}, api.at[PublicListener])
 	mesh.address, mesh.proxies = web.at["api"], []*runningProxy{web, api}

@@ -86,7 +86,7 @@ func TestReuse_StaleLinkCostsNoCall(t *testing.T) {
 				}
 				echoBody(w, r)
 			}
-			a := newReusingAgent(t)
+			a := newAgent(t)
 			old, other := startHTTPTask(t, a, "old", handle), startHTTPTask(t, a, "other", handle)
 			h := newHost(t, old.address)
 			a.change(func() { a.instances["api"] = []string{h.address} })
@@ -123,7 +123,7 @@ func TestReuse_StaleLinkCostsNoCall(t *testing.T) {
 func TestReuse_AnotherProgramAtTheAddress(t *testing.T) {
 	for name, protocols := range map[string][]string{"with another protocol": {"h2"}, "without protocols": nil} {
 		t.Run(name, func(t *testing.T) {
-			a := newReusingAgent(t)
+			a := newAgent(t)
 			h := newHost(t, a.sidecar(echo(t, "")))
 			web := a.caller(Config{}, h.address)
 			web.awaitIdleLinks(t, 2)
@@ -157,7 +157,7 @@ func TestReuse_DeadProxyIsNoEndOfData(t *testing.T) {
 					ends <- err
 				}
 			})
-			a := newReusingAgent(t)
+			a := newAgent(t)
 			h := newHost(t, a.sidecar(application))
 			web := a.caller(Config{}, h.address)
 			web.awaitIdleLinks(t, 1)
@@ -184,7 +184,7 @@ func TestReuse_DeadProxyIsNoEndOfData(t *testing.T) {
 func TestReuse_FrozenApplicationIsAvoided(t *testing.T) {
 	t.Parallel()
 	frozen, healthy := newFreezingApp(t), newFreezingApp(t)
-	web := newReusingAgent(t).callerOf(t, frozen, healthy)
+	web := newAgent(t).callerOf(t, frozen, healthy)
 	testkit.Eventually(t, "links to both instances", func() bool {
 		web.awaitIdleLinks(t, 8)
 		mustCall(t, web.at["api"], "x", "x")

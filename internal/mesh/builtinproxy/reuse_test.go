@@ -1,10 +1,12 @@
 package builtinproxy
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,15 +17,13 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
-// newReusingAgent returns an agent that gives the proxies of web and api reuse_connections.
-func newReusingAgent(t testing.TB) *fakeAgent {
-	a := newAgent(t)
-	a.reuses = map[string]bool{"web": true, "api": true}
-	return a
+func turnOffReuse(s *proxycfg.Snapshot) {
+	s.Proxy.Proxy.Config = map[string]any{envoyconfig.ReuseKey: false}
 }
 
 // inbound returns the counters of a proxy of api.
@@ -53,6 +53,30 @@ func (r *runningProxy) awaitIdleLinks(t *testing.T, want int) {
 	})
 }
 
+// openEcho returns a connection to an echo service that has had a call.
+func (r *runningProxy) openEcho(t *testing.T) *net.TCPConn {
+	t.Helper()
+	conn := sockettest.Dial(t, r.at["api"])
+	if _, err := io.WriteString(conn, "x"); err != nil || sockettest.ReadByte(conn) != nil {
+		t.Fatal("a call has failed")
+	}
+	return conn
+}
+
+// openTogether opens n connections to an echo service, and then ends them.
+func (r *runningProxy) openTogether(t *testing.T, n int) {
+	t.Helper()
+	var open []*net.TCPConn
+	for range n {
+		open = append(open, r.openEcho(t))
+	}
+	for _, conn := range open {
+		_ = conn.CloseWrite()
+		_, _ = io.Copy(io.Discard, conn)
+	}
+	testkit.Eventually(t, "the end of the connections", func() bool { return r.proxy.connections.count() == 0 })
+}
+
 // change applies a changed snapshot, and stops the agent's from replacing it.
 func (r *runningProxy) change(t *testing.T, edit func(*proxycfg.Snapshot)) {
 	current, _ := r.proxy.state.current()
@@ -74,11 +98,8 @@ type linkedEnd struct {
 	clock clock
 }
 
-// leafLife lets a leaf expire before its links are too old.
-const leafLife = meshtls.TicketKeyLifetime / 2
-
 func newLinkedPair(t *testing.T) *linkedPair {
-	p := &linkedPair{fakeAgent: newReusingAgent(t), web: new(linkedEnd), api: new(linkedEnd)}
+	p := &linkedPair{fakeAgent: newAgent(t), web: new(linkedEnd), api: new(linkedEnd)}
 	application, address := echo(t, ""), sockettest.UnusedAddress(t)
 	p.instances["api"] = []string{address} // a change would send snapshots, which could replace those of a test
 	settings := publicFor("api", application)
@@ -116,17 +137,18 @@ func TestReuse_ChangeAppliesToNextConnection(t *testing.T) {
 	edit := func(edit func(*proxycfg.Snapshot)) change {
 		return func(t *testing.T, _ *linkedPair, e, _ *linkedEnd) { e.change(t, edit) }
 	}
+	const beforeOldAge = meshtls.LinkLifetime * 2 / 3
 	otherRoot := newAgent(t).roots[0].RootCert
 	tls13 := &configentry.DirectionalTLS{TLSMinVersion: "TLSv1_3"}
 	for _, c := range []struct {
 		name   string
-		life   time.Duration
+		life   time.Duration // that the leaves have left
 		change change
 		want   string
 	}{
 		{name: "nothing", want: onIdleLink, change: edit(func(*proxycfg.Snapshot) {})},
-		{name: "expiry", want: failedCall, life: leafLife, change: func(_ *testing.T, _ *linkedPair, e, _ *linkedEnd) {
-			e.clock.advance(leafLife + time.Minute)
+		{name: "expiry", want: failedCall, life: beforeOldAge, change: func(_ *testing.T, _ *linkedPair, e, _ *linkedEnd) {
+			e.clock.advance(beforeOldAge + time.Second)
 		}},
 		{name: "removed root", want: failedCall, change: edit(func(s *proxycfg.Snapshot) { s.Roots = []string{otherRoot} })},
 		{name: "own token denied", want: failedCall, change: func(_ *testing.T, _ *linkedPair, e, _ *linkedEnd) { e.proxy.Revoke() }},
@@ -134,13 +156,13 @@ func TestReuse_ChangeAppliesToNextConnection(t *testing.T) {
 			e.proxy.setRevocations(&ca.Revocations{Services: map[uint64]uint64{ca.ServiceKey(other.proxy.identity.ID()): 1}})
 		}},
 		{name: "new leaf", want: afterHandshake, change: func(t *testing.T, p *linkedPair, e, _ *linkedEnd) { p.renew(t, e, time.Hour) }},
-		{name: "age", want: afterHandshake, life: 24 * time.Hour, change: func(_ *testing.T, _ *linkedPair, e, _ *linkedEnd) {
-			e.clock.advance(meshtls.TicketKeyLifetime)
+		{name: "age", want: afterHandshake, change: func(_ *testing.T, _ *linkedPair, e, _ *linkedEnd) {
+			e.clock.advance(30 * time.Second) // the manual's delay for a closed firewall
 		}},
 		{name: "TLS settings", want: afterHandshake, change: edit(func(s *proxycfg.Snapshot) {
 			s.Mesh = &configentry.Mesh{TLS: &configentry.MeshTLS{Incoming: tls13, Outgoing: tls13}}
 		})},
-		{name: "turned off", want: afterHandshake, change: edit(func(s *proxycfg.Snapshot) { s.Proxy.Proxy.Config = nil })},
+		{name: "turned off", want: afterHandshake, change: edit(turnOffReuse)},
 	} {
 		for n, side := range []string{"caller", "callee"} {
 			t.Run(c.name+" at the "+side, func(t *testing.T) {
@@ -190,10 +212,10 @@ func TestReuse_NeedsBothEnds(t *testing.T) {
 		p := newLinkedPair(t)
 		off := map[string]*linkedEnd{"web": p.web, "api": p.api}[first]
 		on, _ := off.proxy.state.current()
-		off.change(t, func(s *proxycfg.Snapshot) { s.Proxy.Proxy.Config = nil })
+		off.change(t, turnOffReuse)
 		for range 10 {
 			if got := p.next(); got != afterHandshake {
-				t.Fatalf("without the setting at %s, a call: %s", first, got)
+				t.Fatalf("turned off at %s, a call: %s", first, got)
 			}
 		}
 		p.must(off.proxy.SetSnapshot(on))
@@ -202,7 +224,7 @@ func TestReuse_NeedsBothEnds(t *testing.T) {
 }
 
 func TestReuse_NotThroughGateway(t *testing.T) {
-	a := newReusingAgent(t)
+	a := newAgent(t)
 	id := serviceID("api")
 	id.Datacenter = "dc2"
 	api := a.start(Config{Settings: publicFor("api", echo(t, ""))})
@@ -232,20 +254,14 @@ func TestReuse_IdleLinksAreNoConnections(t *testing.T) {
 		limited.MaxConnections = 1
 		p.api.proxy.state.settings.Public = &limited
 	})
-	open := sockettest.Dial(t, p.web.at["api"])
-	if _, err := io.WriteString(open, "x"); err != nil || sockettest.ReadByte(open) != nil {
-		t.Fatal("the one connection that the limit allows has failed")
-	}
+	p.web.openEcho(t)
 	testkit.Eventually(t, "the limit for a second connection", func() bool { return p.next() == failedCall })
 }
 
 func TestReuse_ClosedListenerTakesNoConnection(t *testing.T) {
 	p := newLinkedPair(t)
 	p.web.awaitIdleLinks(t, 3)
-	open := sockettest.Dial(t, p.web.at["api"])
-	if _, err := io.WriteString(open, "x"); err != nil || sockettest.ReadByte(open) != nil {
-		t.Fatal("the first call has failed")
-	}
+	open := p.web.openEcho(t)
 	p.api.proxy.ClosePublicListener()
 	testkit.Eventually(t, "a failed call", func() bool { return p.next() == failedCall })
 
@@ -262,19 +278,7 @@ func TestReuse_ClosedListenerTakesNoConnection(t *testing.T) {
 func TestReuse_IdleLinksAreLimited(t *testing.T) {
 	p := newLinkedPair(t)
 	p.web.awaitIdleLinks(t, 1)
-	var open []*net.TCPConn
-	for range reuse.MaxIdle + 20 {
-		conn := sockettest.Dial(t, p.web.at["api"])
-		if _, err := io.WriteString(conn, "x"); err != nil || sockettest.ReadByte(conn) != nil {
-			t.Fatal("a call has failed")
-		}
-		open = append(open, conn)
-	}
-	for _, conn := range open {
-		_ = conn.CloseWrite()
-		_, _ = io.Copy(io.Discard, conn)
-	}
-	testkit.Eventually(t, "the end of the connections", func() bool { return p.web.proxy.connections.count() == 0 })
+	p.web.openTogether(t, reuse.MaxIdle+20)
 	testkit.Eventually(t, "a full pool", func() bool { return p.web.proxy.links.Idle() >= reuse.MaxIdle-20 })
 	if n := p.web.proxy.links.Idle(); n > reuse.MaxIdle {
 		t.Errorf("%d links are idle, want at most %d", n, reuse.MaxIdle)
@@ -284,11 +288,72 @@ func TestReuse_IdleLinksAreLimited(t *testing.T) {
 	}
 }
 
+// A quiet caller has filled the listener's room for idle links.
+func TestReuse_ListenerDropsLeastRecentlyUsed(t *testing.T) {
+	p := newLinkedPair(t)
+	p.web.awaitIdleLinks(t, 1)
+	p.web.openTogether(t, reuse.MaxIdle)
+	testkit.Eventually(t, "a full listener", func() bool { return p.web.proxy.links.Idle() == reuse.MaxIdle })
+
+	busy := p.start(Config{Settings: upstreamTo("web", "api")})
+	const calls = 100
+	before := p.api.reused()
+	for range calls {
+		mustCall(t, busy.at["api"], "x", "x")
+	}
+	if n := p.api.reused() - before; n < calls/2 {
+		t.Errorf("%d of %d connections of another caller had an idle link, want most", n, calls)
+	}
+	if got := p.next(); got != onIdleLink {
+		t.Errorf("the next call of the quiet caller: %s", got)
+	}
+}
+
+// Each end alone closes a link that has become too old, and lets its connection end as any other.
+func TestReuse_OldLinkEndsWithItsConnection(t *testing.T) {
+	for n, side := range []string{"caller", "callee"} {
+		t.Run(side, func(t *testing.T) {
+			p := newLinkedPair(t)
+			p.web.awaitIdleLinks(t, 1)
+			var open *net.TCPConn
+			for p.web.proxy.links.Idle() > 0 {
+				open = p.web.openEcho(t)
+			}
+			[]*linkedEnd{p.web, p.api}[n].clock.advance(meshtls.LinkLifetime)
+
+			_, _ = io.WriteString(open, "the rest")
+			_ = open.CloseWrite()
+			if got, err := io.ReadAll(open); string(got) != "the rest" || err != nil {
+				t.Errorf("the connection has ended with %q, %v", got, err)
+			}
+			if got := p.next(); got != afterHandshake {
+				t.Errorf("SAFETY: the next call: %s", got)
+			}
+		})
+	}
+}
+
+func TestReuse_NotThroughRelay(t *testing.T) {
+	p := newLinkedPair(t)
+	var dials atomic.Int64
+	laptop := p.start(Config{Settings: upstreamTo("web", "api"), Dial: func(ctx context.Context, _ ca.ServiceID, at string) (net.Conn, error) {
+		dials.Add(1)
+		return new(net.Dialer).DialContext(ctx, "tcp", at)
+	}})
+	const calls = 10
+	for range calls {
+		mustCall(t, laptop.at["api"], "x", "x")
+	}
+	if n := dials.Load(); n != calls {
+		t.Errorf("the relay has seen %d of %d connections", n, calls)
+	}
+}
+
 // A server like gunicorn closes after each response, and the balancer moves a kept-alive connection between its requests.
 func TestReuse_HTTPKeepsItsLinks(t *testing.T) {
 	for name, closes := range map[string]bool{"the server closes": true, "the connection moves": false} {
 		t.Run(name, func(t *testing.T) {
-			a := newReusingAgent(t)
+			a := newAgent(t)
 			handle := func(w http.ResponseWriter, r *http.Request) {
 				if closes {
 					w.Header().Set("Connection", "close")
@@ -316,7 +381,7 @@ func TestReuse_HTTPKeepsItsLinks(t *testing.T) {
 }
 
 func TestReuse_RefusedCallGoesToAnotherInstance(t *testing.T) {
-	a := newReusingAgent(t)
+	a := newAgent(t)
 	first, second := startHTTPTask(t, a, "first", echoBody), startHTTPTask(t, a, "second", echoBody)
 	web := a.caller(Config{}, first.address)
 	web.awaitIdleLinks(t, 3)

@@ -228,7 +228,9 @@ func (u *upstream) dialer() *dialer {
 
 // handshake verifies the identity of an instance.
 func (u *upstream) handshake(ctx context.Context, to *target, conn *relay.Conn) error {
-	if to.remote { // a link through a mesh gateway would tie all calls to one instance
+	// A link through a mesh gateway would tie all calls to one instance. A server's relay would count an idle link against its limit of
+	// connections, and could not authorize those that follow.
+	if to.remote || u.proxy.cfg.Dial != nil {
 		return u.proxy.identity.Connect(ctx, conn, to.tls)
 	}
 	return u.proxy.identity.ConnectLink(ctx, conn, to.tls)

@@ -27,26 +27,26 @@ func (s *System) followReuseVariable(t testing.TB) {
 	if mode == "" {
 		return
 	}
-	if mode != "on" && mode != "switched" {
-		t.Fatalf("LICTOR_TEST_REUSE is %q, want on or switched", mode)
+	if mode != "off" && mode != "switched" {
+		t.Fatalf("LICTOR_TEST_REUSE is %q, want off or switched", mode)
 	}
-	s.ReuseConnections(t)
+	s.TurnOffReuse(t)
 
 	var following sync.WaitGroup
 	t.Cleanup(following.Wait)
 	following.Go(func() {
 		began := time.Now()
 		for tick := time.Tick(time.Second); t.Context().Err() == nil; <-tick {
-			on := mode == "on" || time.Since(began)/switchInterval%2 == 0
+			on := mode == "switched" && time.Since(began)/switchInterval%2 == 1
 			_ = s.setReuse(t.Context(), on) // fails while a test has stopped the servers
 		}
 	})
 }
 
-// ReuseConnections sets reuse_connections in proxy-defaults, until that entry is replaced.
-func (s *System) ReuseConnections(t testing.TB) {
+// TurnOffReuse sets reuse_connections to false in proxy-defaults, until that entry is replaced.
+func (s *System) TurnOffReuse(t testing.TB) {
 	t.Helper()
-	Await(t, "reuse_connections is set", func() error { return s.setReuse(t.Context(), true) })
+	Await(t, "reuse_connections is false", func() error { return s.setReuse(t.Context(), false) })
 }
 
 // proxyDefaults has the field that the published client lacks.

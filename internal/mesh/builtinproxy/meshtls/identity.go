@@ -96,7 +96,7 @@ func (i *Identity) Update(s *proxycfg.Snapshot) {
 	if s.Mesh != nil && s.Mesh.TLS != nil {
 		b.incoming, b.outgoing = s.Mesh.TLS.Incoming, s.Mesh.TLS.Outgoing
 	}
-	if !reflect.DeepEqual(b, i.Settings()) { // see Unchanged
+	if !reflect.DeepEqual(b, i.Settings()) { // see BeginHandshake
 		i.tlsSettings.Store(b)
 	}
 }

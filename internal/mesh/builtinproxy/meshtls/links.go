@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
 )
@@ -60,10 +61,19 @@ func IsLink(conn *relay.Conn) bool {
 	return conn.TLS != nil && conn.TLS.ConnectionState().NegotiatedProtocol == linkProtocol
 }
 
-// Unchanged returns a function that reports whether a handshake that begins now still stands for a new one, apart from the
-// verification of the peer.
-func (i *Identity) Unchanged() func() bool {
+// LinkLifetime is how long after its handshake a link gets new connections. A firewall lets open connections continue, so this is also how
+// long new connections can pass one that was closed.
+const LinkLifetime = 30 * time.Second
+
+// BeginHandshake returns a function that tells how long a handshake that begins now still stands for a new one, apart from the
+// verification of the peer. Once it does not, the result is 0.
+func (i *Identity) BeginHandshake() (remaining func() time.Duration) {
 	own, settings := i.leaf.Load(), i.Settings()
-	until := i.now().Add(TicketKeyLifetime)
-	return func() bool { return i.leaf.Load() == own && i.Settings() == settings && i.now().Before(until) }
+	until := i.now().Add(LinkLifetime)
+	return func() time.Duration {
+		if i.leaf.Load() != own || i.Settings() != settings {
+			return 0
+		}
+		return max(0, until.Sub(i.now()))
+	}
 }

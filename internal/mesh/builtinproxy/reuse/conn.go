@@ -13,18 +13,15 @@ import (
 	"github.com/lictor/lictor/internal/lib/relay"
 )
 
-// Limits of the idle links at each end.
-const (
-	idleTimeout = 30 * time.Second
-	MaxIdle     = 256
-)
+// MaxIdle limits the idle links at each end.
+const MaxIdle = 256
 
 // link is what the connections on one TLS connection share.
 type link struct {
-	frames  frameReader
-	current func() bool // reports whether its handshake still stands for a new one
-	pool    *Pool       // nil at a listener
-	key     Key
+	frames    frameReader
+	remaining func() time.Duration // for how long it can get another connection
+	pool      *Pool                // nil at a listener
+	key       Key
 }
 
 // Conn is one connection of an application, as a relay.Side. It ends with its socket, unless a Pool or a Listener has adopted it. Once it

@@ -13,8 +13,11 @@ import (
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
-// lastWriteTimeout is how long a write can go on after its connection was closed.
-const lastWriteTimeout = time.Second
+// How long a write can go on after its connection was closed, and how long the listener can then take to end the connection too.
+const (
+	lastWriteTimeout = time.Second
+	finishTimeout    = 30 * time.Second
+)
 
 // Key identifies the links that can replace each other.
 type Key struct{ Address, ServerName string }
@@ -33,10 +36,10 @@ type pooled struct {
 	expiry *time.Timer
 }
 
-// Adopt makes the socket of a new connection a link, which comes to the pool when that is closed. The link is used while current
-// returns true.
-func (p *Pool) Adopt(c *Conn, key Key, current func() bool) {
-	c.useFrames(&link{current: current, pool: p, key: key})
+// Adopt makes the socket of a new connection a link, which comes to the pool when that is closed. The link is used until remaining
+// returns 0.
+func (p *Pool) Adopt(c *Conn, key Key, remaining func() time.Duration) {
+	c.useFrames(&link{remaining: remaining, pool: p, key: key})
 }
 
 // put takes the link of a connection that is being closed. It does not wait.
@@ -44,7 +47,7 @@ func (p *Pool) put(c *Conn) {
 	l := &pooled{last: c}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.expiry = time.AfterFunc(idleTimeout, func() { p.drop(l) })
+	l.expiry = time.AfterFunc(finishTimeout, func() { p.drop(l) })
 	p.links = append(p.links, l)
 	if len(p.links) > MaxIdle || p.closed {
 		p.remove(0).close()
@@ -58,6 +61,9 @@ func (p *Pool) put(c *Conn) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		l.idle = true
+		if l.expiry.Stop() { // it is still in the pool
+			l.expiry.Reset(c.link.remaining())
+		}
 	}()
 }
 
@@ -98,7 +104,7 @@ func (p *Pool) Take(key Key, verify func(tls.ConnectionState) error) *Conn {
 		if l == nil {
 			return nil
 		}
-		if l.last.link.current() && verify(l.last.Socket.TLS.ConnectionState()) == nil {
+		if l.last.link.remaining() > 0 && verify(l.last.Socket.TLS.ConnectionState()) == nil {
 			return l.last.nextOnLink()
 		}
 		l.close()
