@@ -15,7 +15,11 @@ const (
 	busyGarbage = 8 << 20
 )
 
-// TuneSidecarGC sets GOGC for the rest of the process's life, unless the environment does.
+// releaseInterval is how often a sidecar that is not busy returns its garbage. The end of a connection allocates nothing, so Go would
+// collect what a burst has left only after two minutes, and return it later still.
+const releaseInterval = 20 * time.Second
+
+// TuneSidecarGC sets GOGC and returns unused memory for the rest of the process's life, unless the environment sets GOGC.
 func TuneSidecarGC() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(SidecarGCPercent)
@@ -26,6 +30,7 @@ func TuneSidecarGC() {
 func followAllocations() {
 	tuner := gcTuner{windowStart: time.Now(), allocatedBefore: readHeap().allocated}
 	current := SidecarGCPercent
+	release := time.Tick(releaseInterval)
 	for {
 		var recheck <-chan time.Time // an idle process has no collections
 		if current != SidecarGCPercent {
@@ -34,6 +39,10 @@ func followAllocations() {
 		select {
 		case <-nextCollection():
 		case <-recheck:
+		case <-release:
+			if !tuner.busy {
+				debug.FreeOSMemory()
+			}
 		}
 
 		next := tuner.percent(time.Now(), readHeap())
