@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/serverlink"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 	"github.com/lictor/lictor/internal/task/tasktoken"
 )
 
@@ -41,6 +42,8 @@ func (d *dataplane) newToken() *tasktoken.Owner {
 
 // Login implements tasktoken.Issuer.
 func (k *grpcIssuer) Login(ctx context.Context) (logging.Secret, error) {
+	ctx, end := stopbudget.WithGrace(ctx)
+	defer end()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	bearer, err := k.bearer(ctx)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -21,6 +22,9 @@ const probeInterval = 10 * time.Second
 
 // minPoolAge limits the handshakes while all servers behind a load balancer fail.
 const minPoolAge = 10 * time.Second
+
+// ErrNoResponse is the error of a request that has reached its deadline at a server that accepts connections.
+var ErrNoResponse = errors.New("the server has not responded in time")
 
 // schemePorts has the ports of URLs without one.
 var schemePorts = map[string]string{"http": "80", "https": "443"}
@@ -48,6 +52,7 @@ func (l *Link) RoundTrip(request *http.Request) (*http.Response, error) {
 	case errors.Is(ctx.Err(), context.Canceled): // no fault of the server
 	case ctx.Err() != nil:
 		l.choice.avoid(host) // it may only be slow, so its connections stay open
+		err = fmt.Errorf("%w: %w", ErrNoResponse, err)
 	default:
 		l.choice.avoid(host)
 		l.retire(pool)

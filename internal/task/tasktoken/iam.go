@@ -256,6 +256,9 @@ func (t iamIssuer) Login(ctx context.Context) (logging.Secret, error) {
 
 func (t iamIssuer) logIn(ctx context.Context, r loginRequest, servers *api.Client, link *serverlink.Link) (logging.Secret, error) {
 	wanted, unread := r.wanted(ctx, servers)
+	if ctx.Err() != nil {
+		return "", cmp.Or(unread, ctx.Err())
+	}
 	token, err := r.withServerID(wanted.ServerID).send(ctx, servers, wanted)
 	if unread != nil && reason.Is(err, reason.IAMServerIDMissing) { // not permanent: the next attempt may get the ID
 		return "", errs.Errorf(errs.Unavailable, "the auth method requires a server ID, the task has none, and reading it failed: %w", unread)

@@ -27,7 +27,8 @@ const (
 
 // Issuer creates and deletes tokens, over HTTP or gRPC.
 type Issuer interface {
-	// Login logs in once. It returns errs.Denied if the servers do not admit the task.
+	// Login logs in once. It returns errs.Denied if the servers do not admit the task. Once it has sent the request,
+	// it outlasts ctx by stopbudget.WithGrace, so that a token that is still issued can be logged out.
 	Login(ctx context.Context) (logging.Secret, error)
 	// Logout deletes a token. An unknown token is no error.
 	Logout(ctx context.Context, secret logging.Secret) error
@@ -163,8 +164,6 @@ func (o *Owner) login(ctx context.Context) (logging.Secret, error) {
 	if o.issuer == nil {
 		return "", errs.New(errs.Denied, "the token is no longer valid, and no auth method is configured to get a new one")
 	}
-	ctx, end := stopbudget.WithGrace(ctx)
-	defer end()
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	secret, err := o.issuer.Login(ctx)
@@ -178,12 +177,17 @@ func (o *Owner) login(ctx context.Context) (logging.Secret, error) {
 }
 
 func (o *Owner) logOutReplaced(ctx context.Context, old logging.Secret) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopbudget.Update)
-	defer cancel()
-	if err := o.issuer.Logout(ctx, old); err != nil {
+	if err := o.logOut(context.WithoutCancel(ctx), old); err != nil {
 		o.replaced = append(o.replaced, old)
 		o.log.Warn("failed to log out the old token after a new login; retrying when the task stops", logging.Err, err)
 	}
+}
+
+// logOut makes one attempt. A frozen leader must leave the time for another one at its successor.
+func (o *Owner) logOut(ctx context.Context, secret logging.Secret) error {
+	ctx, cancel := context.WithTimeout(ctx, stopbudget.Update)
+	defer cancel()
+	return o.issuer.Logout(ctx, secret)
 }
 
 // AwaitDenial waits until a login replaces an invalid token or is denied, and reports whether it was denied.
@@ -216,7 +220,7 @@ func (o *Owner) Close(ctx context.Context, timeout time.Duration) error {
 	unused := append(o.shared.release(o.Secret()), o.replaced...)
 	return retry.Cleanup(ctx, o.log, timeout, "logout failed", func(ctx context.Context) (err error) {
 		for _, secret := range unused {
-			err = errors.Join(err, o.issuer.Logout(ctx, secret))
+			err = errors.Join(err, o.logOut(ctx, secret))
 		}
 		return err
 	})

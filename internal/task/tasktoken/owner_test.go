@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 )
 
 // slowIssuer creates a token at once, and responds later. Like a server, it keeps the token of a canceled login.
@@ -27,6 +28,8 @@ func (s *slowIssuer) Login(ctx context.Context) (logging.Secret, error) {
 	if s.random.IntN(4) == 0 {
 		return "", errs.New(errs.Denied, "not trusted")
 	}
+	ctx, end := stopbudget.WithGrace(ctx)
+	defer end()
 	s.logins++
 	secret := logging.Secret(fmt.Sprint("token-", s.logins))
 	s.valid[secret] = true

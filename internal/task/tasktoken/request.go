@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"strings"
@@ -26,6 +27,8 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/serverlink"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -192,8 +195,12 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	}
 	params := &api.ACLLoginParams{AuthMethod: r.method, BearerToken: bearer.Reveal(), Meta: LoginMeta(r.meta, bearer)}
 	opts := &api.WriteOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
-	token, _, err := servers.ACL().Login(params, opts.WithContext(ctx))
+	issuing, end := withGraceOnceSent(ctx)
+	defer end()
+	token, _, err := servers.ACL().Login(params, opts.WithContext(issuing))
 	switch status, _ := errors.AsType[api.StatusError](err); {
+	case errors.Is(err, context.Canceled) && ctx.Err() != nil: // err would hide a deadline
+		return nil, fmt.Errorf("%w: %w", serverlink.ErrNoResponse, ctx.Err())
 	case wanted.Audience != "" && reason.Is(err, reason.IAMRequestRequired):
 		return r.send(ctx, servers, authmethod.RequiredAudience{Reason: status.Body})
 	case status.Code == http.StatusForbidden && !reason.Is(err, reason.Throttled):
@@ -204,14 +211,33 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	if err != nil {
 		return nil, err
 	}
-	if err := r.keep(ctx, token); err != nil {
-		undo := &api.WriteOptions{Token: token.SecretID}
-		if _, logoutErr := servers.ACL().Logout(undo.WithContext(context.WithoutCancel(ctx))); logoutErr != nil {
-			r.log.Warn("failed to log out", logging.Err, logoutErr)
-		}
+	if err := r.keep(issuing, token); err != nil {
+		r.undo(ctx, servers, token)
 		return nil, err
 	}
 	return token, nil
+}
+
+// withGraceOnceSent is stopbudget.WithGrace for one HTTP request. Until the request has a connection no token can be issued, so it
+// ends with ctx: a frozen server completes no TLS handshake.
+func withGraceOnceSent(ctx context.Context) (context.Context, func()) {
+	longer, end := stopbudget.WithGrace(ctx)
+	grantGrace := context.AfterFunc(ctx, end)
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { grantGrace() }}
+	return httptrace.WithClientTrace(longer, trace), func() {
+		grantGrace()
+		end()
+	}
+}
+
+// undo logs out a new token that cannot be used.
+func (r loginRequest) undo(ctx context.Context, servers *api.Client, token *api.ACLToken) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopbudget.Removal)
+	defer cancel()
+	opts := &api.WriteOptions{Token: token.SecretID}
+	if _, err := servers.ACL().Logout(opts.WithContext(ctx)); err != nil {
+		r.log.Warn("failed to log out", logging.Err, err)
+	}
 }
 
 // keep verifies a new token, and writes its secret to r.file.

@@ -12,6 +12,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
+// logoutTimeout outlasts a leader election.
+const logoutTimeout = 10 * time.Second
+
 // snapshotLogin is the block login: the agent gets its ACL token from an auth method.
 type snapshotLogin struct {
 	AuthMethod                   string
@@ -70,7 +73,9 @@ func (l *snapshotLogin) open(ctx context.Context, env *command.Env, b *apiconn.B
 	}
 	s.client, err = b.Open(env)
 	s.logout = func() error {
-		_, err := s.client.ACL().Logout(nil)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutTimeout)
+		defer cancel()
+		_, err := s.client.ACL().Logout(new(api.WriteOptions).WithContext(ctx))
 		return err
 	}
 	return s, err

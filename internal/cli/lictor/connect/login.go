@@ -168,10 +168,19 @@ func loggedIn(l *logins.Login) string {
 	return "Logged in: " + label + ", until " + l.ExpirationTime.Local().Format("Mon 15:04 MST") + "."
 }
 
+// proofTimeout ends the wait for frozen servers before a logout. It outlasts a leader election.
+const proofTimeout = 10 * time.Second
+
 // endLogin deletes the token of l if the servers have it.
 func endLogin(ctx context.Context, env *command.Env, server *logins.Server, l *logins.Login, unsaved reportUnsaved,
 ) (known bool, err error) {
-	if known, err = server.Knows(ctx, l); err != nil || !known {
+	proofCtx, cancel := context.WithTimeout(ctx, proofTimeout)
+	defer cancel()
+	known, err = server.Knows(proofCtx, l)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return false, fmt.Errorf("the servers have not responded within %v: %w", proofTimeout, err)
+	}
+	if err != nil || !known {
 		return false, err
 	}
 	return true, logOut(ctx, env, server, l.SecretID, unsaved)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/hashicorp/consul/api"
@@ -25,6 +26,9 @@ import (
 	"github.com/lictor/lictor/internal/task/stopbudget"
 	"github.com/lictor/lictor/internal/task/tasktoken"
 )
+
+// slowLogout is the time after which the log explains why the command has not ended.
+const slowLogout = 2 * time.Second
 
 // machine is the login of an IAM role that may be a service. It calls tasks directly.
 type machine struct {
@@ -89,6 +93,9 @@ func explainLogin(err error, servers settings) error {
 	case errors.Is(err, serverlink.ErrUnresolved), errors.Is(err, serverlink.ErrUnreachable):
 		return fmt.Errorf("cannot reach the servers at %s: %s. This machine needs the DNS of their VPC, a route into it, and the "+
 			"task_security_group. On a laptop, run the command inside lictor connect", servers.Addr, err.Error())
+	case errors.Is(err, serverlink.ErrNoResponse):
+		return fmt.Errorf("the servers at %s accept connections, but have not responded within -timeout. They are frozen or "+
+			"overloaded, or have no leader: run lictor doctor", servers.Addr)
 	}
 	return fmt.Errorf("cannot log in at %s: %w", servers.Addr, err)
 }
@@ -134,11 +141,13 @@ func (m *machine) sendWith(ctx context.Context, call apiconn.Call, secret loggin
 	return response.Body, nil
 }
 
-// logOut ends the login, if there is one.
+// logOut ends the login, if there is one. It ignores -timeout, since it has to outlast an election.
 func (m *machine) logOut(ctx context.Context) {
 	if m.token == nil {
 		return
 	}
+	notice := time.AfterFunc(slowLogout, func() { m.log.Warn("waiting for the servers to log out", "limit", stopbudget.Removal) })
+	defer notice.Stop()
 	if err := m.token.Close(ctx, stopbudget.Removal); err != nil {
 		m.log.Error("failed to log out; the token stays valid until it expires or is deleted", logging.Err, err)
 	}
