@@ -30,6 +30,7 @@ type meshPair struct {
 	protocol  string
 	envoy     bool
 	baseline  bool   // see realSpec
+	sidecar   bool   // see realSpec
 	reuse     bool   // both have reuse_connections
 	reference string // the path to compare with
 }
@@ -98,8 +99,12 @@ func (f *fleet) startPaths(pairs []meshPair) ([]callPath, error) {
 	return append(paths, throughMesh...), err
 }
 
-// measurePaths sends each load over each path for a second, in turns, so that a change of the machine's speed affects all paths.
 func (f *fleet) measurePaths(paths []callPath, name figureName) error {
+	return f.measureLoads(paths, callLoads, name)
+}
+
+// measureLoads sends each load over each path for a second, in turns, so that a change of the machine's speed affects all paths.
+func (f *fleet) measureLoads(paths []callPath, loads []callLoad, name figureName) error {
 	for _, path := range paths {
 		if err := poll(f.ctx, "the first call: "+path.label, func() error { return f.getSmallFile(path.address) }); err != nil {
 			return err
@@ -108,7 +113,7 @@ func (f *fleet) measurePaths(paths []callPath, name figureName) error {
 	script, err := f.writeFile("result.lua", wrkScript)
 	for turn := 0; turn < f.turns && err == nil; turn++ {
 		f.logf("turn %d of %d", turn+1, f.turns)
-		for _, load := range callLoads {
+		for _, load := range loads {
 			for _, path := range paths {
 				err = errors.Join(err, f.measureLoad(script, path, load, name))
 			}
@@ -139,6 +144,9 @@ func (f *fleet) getSmallFileWith(transport *http.Transport, address string) erro
 
 // measureLoad records the latency, or the CPU time for a response, in microseconds.
 func (f *fleet) measureLoad(script string, path callPath, load callLoad, name figureName) error {
+	if load.name == streamLoad.name {
+		return f.measureStreams(path, name)
+	}
 	cpu := func() (sum time.Duration) {
 		for _, pid := range path.processes {
 			sum += cpuTime(pid)
@@ -223,13 +231,15 @@ func (f *fleet) startMeshPair(p meshPair, app, namePort int) (paths []callPath, 
 	if p.reuse {
 		config = object{envoyconfig.ReuseKey: true}
 	}
-	callee, err := f.runReal(realSpec{service: p.callee(), envoy: envoy, app: app, baseline: p.baseline, proxyConfig: config})
+	callee, err := f.runReal(realSpec{
+		service: p.callee(), envoy: envoy, app: app, sidecar: p.sidecar, baseline: p.baseline, proxyConfig: config,
+	})
 	if err != nil {
 		return nil, err
 	}
 	caller, err := f.runReal(realSpec{
 		service: p.caller(), upstreams: []string{p.callee()}, envoy: envoy, flags: []string{"-name-port", fmt.Sprint(namePort)},
-		baseline: p.baseline, proxyConfig: config,
+		sidecar: p.sidecar, baseline: p.baseline, proxyConfig: config,
 	})
 	if err != nil {
 		return nil, err

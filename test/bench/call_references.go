@@ -15,8 +15,9 @@ import (
 
 // The files that nginx serves.
 const (
-	smallFile = "kibibyte"
-	largeFile = "mebibyte"
+	smallFile  = "kibibyte"
+	mediumFile = "16-kibibytes"
+	largeFile  = "mebibyte"
 )
 
 // Without a master process nginx keeps its user, who can read the files.
@@ -53,11 +54,17 @@ type hop struct {
 	threads      int
 }
 
-// startReferences starts nginx, and the pairs of proxies that the mesh is compared with. They have certificates of the mesh.
+// startReferences starts nginx, and the pairs of proxies that the mesh is compared with.
 func (f *fleet) startReferences(app int) ([]callPath, error) {
 	if err := f.startNginx(app); err != nil {
 		return nil, err
 	}
+	paths, err := f.startReferencesOf(meshPairs, app)
+	return append([]callPath{{label: direct, address: loopback(app)}}, paths...), err
+}
+
+// startReferencesOf starts the references of some pairs, with one thread and with two. They have certificates of the mesh.
+func (f *fleet) startReferencesOf(pairs []meshPair, app int) (paths []callPath, err error) {
 	var leaf struct{ CertPEM, PrivateKeyPEM string }
 	var ca struct{ Roots []struct{ RootCert string } }
 	if err := errors.Join(f.servers.operator(f.ctx, "GET", "/v1/agent/connect/ca/leaf/"+calleeName, nil, &leaf),
@@ -69,9 +76,8 @@ func (f *fleet) startReferences(app int) ([]callPath, error) {
 	if err = errors.Join(err, pairErr); err != nil {
 		return nil, err
 	}
-	paths := []callPath{{label: direct, address: loopback(app)}}
-	for _, p := range meshPairs {
-		for i, label := range []string{p.reference + oneThread, p.reference} { // a task's Envoy has two
+	for _, p := range pairs {
+		for i, label := range []string{p.reference + oneThread, p.reference} {
 			path, err := f.startReferencePair(p, hop{next: app, inbound: true, pair: pair, roots: roots, threads: i + 1})
 			if err != nil {
 				return nil, err
@@ -109,7 +115,7 @@ func (f *fleet) startNginx(port int) error {
 	}
 	for name, content := range map[string]string{
 		"www/" + smallFile: strings.Repeat("x", 1<<10), "www/" + largeFile: strings.Repeat("x", mebibyte),
-		"nginx.conf": fmt.Sprintf(nginxConfig, loopback(port)),
+		"www/" + mediumFile: strings.Repeat("x", 16<<10), "nginx.conf": fmt.Sprintf(nginxConfig, loopback(port)),
 	} {
 		if _, err := f.writeFile(name, content); err != nil {
 			return err
@@ -150,7 +156,7 @@ func (h hop) envoyConfig(protocol string) object {
 		return object{"socket_address": object{"address": "127.0.0.1", "port_value": port}}
 	}
 	filter := typed("proxy", "filters.network.tcp_proxy.v3.TcpProxy", object{"stat_prefix": "proxy", "cluster": "next"})
-	if protocol == "http" {
+	if protocol != "tcp" {
 		routes := []object{{"match": object{"prefix": "/"}, "route": object{"cluster": "next"}}}
 		filter = typed("proxy", "filters.network.http_connection_manager.v3.HttpConnectionManager", object{
 			"stat_prefix": "proxy", "http_filters": []object{typed("router", "filters.http.router.v3.Router", object{})},
@@ -161,6 +167,11 @@ func (h hop) envoyConfig(protocol string) object {
 	cluster := object{"name": "next", "load_assignment": object{
 		"cluster_name": "next", "endpoints": []object{{"lb_endpoints": []object{{"endpoint": object{"address": address(h.next)}}}}},
 	}}
+	if protocol == http2 {
+		const options = "upstreams.http.v3.HttpProtocolOptions"
+		explicit := typed("", options, object{"explicit_http_config": object{"http2_protocol_options": object{}}})
+		cluster["typed_extension_protocol_options"] = object{"envoy.extensions." + options: explicit["typed_config"]}
+	}
 	tls := object{"common_tls_context": object{
 		"tls_certificates":   []object{{"certificate_chain": object{"filename": h.pair}, "private_key": object{"filename": h.pair}}},
 		"validation_context": object{"trusted_ca": object{"filename": h.roots}},

@@ -5,6 +5,7 @@
 //	go run ./test/bench -against OTHER/consul     # in turns with another build
 //	go run ./test/bench -only calls -envoy ENVOY
 //	go run ./test/bench -only proxy -envoy ENVOY -against COMMIT
+//	go run ./test/bench -only names -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only against -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only paths -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only large,failover      # fails after an election or a failed call
@@ -94,7 +95,7 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 	flags.IntVar(&o.raftMultiplier, "raft-multiplier", 0, "performance.raft_multiplier of the servers; 0 is the default")
 	flags.StringVar(&o.binary, "binary", "", "consul `binary` to measure, with consul-ecs and lictor beside it; default is a new build")
 	flags.StringVar(&o.against, "against", "", "consul `binary` to compare with, as for -binary, or its directory, or a commit")
-	flags.StringVar(&o.envoy, "envoy", "", "Envoy `binary` for the phases memory, calls, proxy, against and paths")
+	flags.StringVar(&o.envoy, "envoy", "", "Envoy `binary` for the phases memory, calls, proxy, names, against and paths")
 	flags.StringVar(&o.plot, "plot", "", "SVG `file` for the plot of cost against the number of tasks")
 	flags.StringVar(&o.keep, "keep", "", "`directory` for logs, data and profiles; profiling adds to the leader's memory")
 	if err := flags.Parse(args); err != nil {
@@ -157,7 +158,7 @@ func (o *options) run(ctx context.Context, stdout, stderr io.Writer) error {
 	}
 	fmt.Fprint(stdout, table(o.rows(), builds))
 	for _, b := range builds {
-		fmt.Fprint(stdout, callTable(b), proxyTable(b), loadBalancerTable(b), againstTable(b), requestPathsTable(b))
+		fmt.Fprint(stdout, callTable(b), proxyTable(b), namesTable(b), loadBalancerTable(b), againstTable(b), requestPathsTable(b))
 	}
 	if o.plot != "" {
 		failures = append(failures, os.WriteFile(o.plot, []byte(plot(o.sizes(), builds)), 0o644))

@@ -23,6 +23,7 @@ var phases = []phase{
 	{name: "sidecar", help: "a sidecar's memory, and the time to its first call", size: smallSize, run: (*fleet).measureSidecar},
 	{name: "calls", help: "the cost of a call; needs -envoy, wrk, nginx and haproxy", size: smallSize, run: (*fleet).measureCalls},
 	{name: "proxy", help: "the same for the built-in proxy, in turns with -against", size: smallSize, once: true, run: (*fleet).measureProxy},
+	{name: "names", help: "the same for Envoy by name, in turns with -against", size: smallSize, once: true, run: (*fleet).measureNames},
 	{name: "alb", help: "the cost of a load balancer's call", size: smallSize, once: true, run: (*fleet).measureLoadBalancer},
 	{name: "against", help: "a call through sidecars, in turns with -against", size: smallSize, once: true, run: (*fleet).measureAgainst},
 	{name: "paths", help: "the cost of request_paths, against its limits", size: smallSize, once: true, run: (*fleet).measureRequestPaths},
