@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -412,5 +413,29 @@ func TestDataplane_EnvoyExits(t *testing.T) {
 				t.Errorf("the dataplane has ended with %v", err)
 			}
 		})
+	}
+}
+
+func TestThreads_FollowConcurrency(t *testing.T) {
+	runtime.SetDefaultGOMAXPROCS()
+	unlimited := runtime.GOMAXPROCS(0)
+	for _, tc := range []struct {
+		concurrency int
+		variable    string
+		want        int
+	}{
+		{concurrency: 1, want: 1},
+		{concurrency: 2, want: unlimited},
+		{concurrency: 1, variable: "4", want: unlimited}, // the runtime has read it at the start
+	} {
+		c := newCluster(t)
+		c.variables = map[string]string{"GOMAXPROCS": tc.variable}
+		r := c.run(c.start("127.0.0.1", 0), func(config *Config) { config.Envoy.Concurrency = tc.concurrency })
+		<-r.ready
+		if got := runtime.GOMAXPROCS(0); got != tc.want {
+			t.Errorf("%+v: %d threads", tc, got)
+		}
+		r.stop()
+		r.end()
 	}
 }

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ func (d *dataplane) runBeside(ctx context.Context, relays *Relays, envoyArgs []s
 	if err != nil {
 		return err
 	}
+	defer d.limitThreads()()
 	proxyCtx, stopProxy := context.WithCancelCause(ctx)
 	d.servers.StartLimit = limit
 	d.servers.GiveUp = stopProxy
@@ -57,6 +59,16 @@ func (d *dataplane) runBeside(ctx context.Context, relays *Relays, envoyArgs []s
 		tasks.Go(func() { stopOnError(envoy.watchHealth(linkCtx)) })
 	}
 	return d.serve(proxyCtx, linkCtx, stopProxy)
+}
+
+// limitThreads gives this process one thread if Envoy is to have one, as in a task of at most one vCPU. Go takes at least two, which then
+// wake each other for every message, at the cost of the application. See decision 42.
+func (d *dataplane) limitThreads() (undo func()) {
+	if d.config.Envoy.Concurrency != 1 || d.getenv("GOMAXPROCS") != "" {
+		return func() {}
+	}
+	runtime.GOMAXPROCS(1)
+	return runtime.SetDefaultGOMAXPROCS
 }
 
 func (d *dataplane) chooseEngine(envoyArgs []string) {
