@@ -105,7 +105,7 @@ func (e *exchanges) readRequest(data []byte) (rest []byte, err error) {
 		}
 		return rest, nil
 	}
-	h, err := m.endHead(parseRequest)
+	h, err := m.endHead(&requestHeads)
 	e.pinned = e.pinned || h.closes || string(line) == "\n" // servers differ on a line end without CR
 	if h.closes && e.closing == closeNotRequested {
 		e.closing = closeRequested
@@ -210,7 +210,7 @@ func mayBeResponse(start []byte) bool {
 }
 
 func (e *exchanges) endResponseHead() error {
-	h, err := e.response.endHead(parseResponse)
+	h, err := e.response.endHead(&responseHeads)
 	if err != nil {
 		return e.rejectResponse()
 	}

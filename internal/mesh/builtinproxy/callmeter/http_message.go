@@ -16,10 +16,6 @@ type message struct {
 	remaining int64  // of a body with a length
 	chunked   *chunkedBody
 	lost      bool // the position is unknown, for good
-
-	// The relevant lines of most heads equal those of the head before, and the parser allocates a kilobyte for each.
-	lastLines []byte
-	lastHead  head
 }
 
 func (m *message) inBody() bool { return m.remaining > 0 || m.chunked != nil }
@@ -82,19 +78,15 @@ func (m *message) addHeader(line []byte) {
 }
 
 // endHead parses the head. After an error m.lines still has it.
-func (m *message) endHead(parse func([]byte) (head, error)) (head, error) {
+func (m *message) endHead(parser *headParser) (head, error) {
 	m.lines = append(m.lines, "\r\n"...)
-	if !bytes.Equal(m.lines, m.lastLines) {
-		h, err := parse(m.lines)
-		if err != nil {
-			return head{}, err
-		}
-		m.lastHead = h
-		m.lines, m.lastLines = m.lastLines, m.lines
+	h, err := parser.head(m.lines)
+	if err != nil {
+		return head{}, err
 	}
 	m.lines = m.lines[:0]
 	m.skipped = false
-	return m.lastHead, nil
+	return h, nil
 }
 
 func (m *message) beginBody(h head) {

@@ -3,10 +3,12 @@ package callmeter
 import (
 	"bufio"
 	"errors"
+	"hash/maphash"
 	"io"
 	"iter"
 	"net/http"
 	"sync"
+	"sync/atomic"
 )
 
 // UnreachedHeader is in Envoy's 503 for an application that does not listen. It has the identities of caller and callee.
@@ -21,6 +23,39 @@ type head struct {
 	chunked   bool
 	closes    bool   // the connection ends after this exchange
 	unreached string // the value of UnreachedHeader
+}
+
+// headParser remembers recent results, for all connections. The relevant lines of most heads equal those of an earlier one, and
+// net/http allocates a kilobyte for each.
+type headParser struct {
+	parse  func([]byte) (head, error)
+	recent [256]atomic.Pointer[parsedHead] // by the hash of the text
+}
+
+type parsedHead struct {
+	head
+	text string
+}
+
+// maxRemembered is several times the usual length of the relevant lines.
+const maxRemembered = 256
+
+var (
+	requestHeads  = headParser{parse: parseRequest}
+	responseHeads = headParser{parse: parseResponse}
+	headSeed      = maphash.MakeSeed()
+)
+
+func (p *headParser) head(text []byte) (head, error) {
+	slot := &p.recent[maphash.Bytes(headSeed, text)%uint64(len(p.recent))]
+	if last := slot.Load(); last != nil && last.text == string(text) {
+		return last.head, nil
+	}
+	h, err := p.parse(text)
+	if err == nil && len(text) <= maxRemembered {
+		slot.Store(&parsedHead{head: h, text: string(text)})
+	}
+	return h, err
 }
 
 func parseRequest(text []byte) (head, error) {

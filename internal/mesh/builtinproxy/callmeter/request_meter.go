@@ -181,7 +181,7 @@ func (m *Meter) heldBytes() int {
 		return cap(s.client.partial) + streamBytes*max(len(s.streams), len(s.open)) + s.requestLineBytes()
 	}
 	request := &m.http.request
-	return cap(request.partial) + cap(request.lines) + cap(request.lastLines) + cap(m.http.pending) + cap(m.http.pendingLines.text)
+	return cap(request.partial) + cap(request.lines) + cap(m.http.pending) + cap(m.http.pendingLines.text)
 }
 
 // countResponse counts an HTTP/1 response. m.mu must be held.
