@@ -243,9 +243,21 @@ func (c *Collector) testLogins(ctx context.Context) {
 			}
 			continue
 		}
+		var tested []*facts.TaskRole
 		for _, role := range roles {
 			isTrusted := !f.Distrusts(role.Role, role.Use.Partition) // a dry run with an identity assumes that
-			if isTrusted && !f.IsUnusedBy(method, role.Use) && !add(c.testRoleLogin(ctx, method, role)) {
+			if isTrusted && !f.IsUnusedBy(method, role.Use) {
+				tested = append(tested, &role)
+			}
+		}
+		var results map[*facts.TaskRole]facts.Read[facts.LoginSteps]
+		test := func(ctx context.Context, role *facts.TaskRole) (facts.LoginSteps, error) {
+			return c.testRoleLogin(ctx, method, role).Get()
+		}
+		readAhead(ctx, &results, tested, test)
+		for _, role := range tested {
+			result := onceFor(&results, role, func() (facts.LoginSteps, error) { return test(ctx, role) })
+			if !add(facts.TestLogin{Method: method, Role: role, Result: result}) {
 				return
 			}
 		}
@@ -274,7 +286,7 @@ func (c *Collector) testOwnLogin(ctx context.Context, method string) facts.TestL
 }
 
 // testRoleLogin tests the attributes that a login of the role proves, with an invented task ID.
-func (c *Collector) testRoleLogin(ctx context.Context, method string, role facts.TaskRole) facts.TestLogin {
+func (c *Collector) testRoleLogin(ctx context.Context, method string, role *facts.TaskRole) facts.Read[facts.LoginSteps] {
 	identity := map[string]string{
 		"entity_name": role.Name, "entity_id": role.ID, "entity_path": role.Path, "account_id": role.Account,
 		"session_name": strings.Repeat("0", 32),
@@ -282,6 +294,5 @@ func (c *Collector) testRoleLogin(ctx context.Context, method string, role facts
 	if method == c.Facts.ServiceMethod() {
 		identity["entity_tags."+aclsetup.TagServiceName] = role.Tags[aclsetup.TagServiceName]
 	}
-	result := c.explainLogin(ctx, queryOf(role.Use.Partition, ""), map[string]any{"AuthMethod": method, "Identity": identity})
-	return facts.TestLogin{Method: method, Role: &role, Result: result}
+	return c.explainLogin(ctx, queryOf(role.Use.Partition, ""), map[string]any{"AuthMethod": method, "Identity": identity})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/ecsserver"
@@ -233,20 +234,40 @@ func (c *Collector) readTags(ctx context.Context) {
 // readServices reads the registrations of the running deployments, and the intentions for their upstreams.
 func (c *Collector) readServices(ctx context.Context) {
 	s := &c.Facts.Services
+	c.readServicesAhead(ctx)
 	for d := range c.deployments(ctx, facts.CheckServices) {
 		if d.Service() == "" || d.Stopped() {
 			continue
 		}
 		c.readRevocations(ctx)
-		onceFor(&s.Instances, d.Subject(), func() ([]*api.ServiceEntry, error) {
-			partition, namespace := d.Config.Scope()
-			instances, meta, err := c.Servers.Client.Health().Service(d.Service(), "", false, queryOptions(ctx, partition, namespace))
-			return instances, c.incomplete(meta, err)
-		})
+		onceFor(&s.Instances, d.Subject(), func() ([]*api.ServiceEntry, error) { return c.instancesOf(ctx, d) })
 		for _, u := range d.Calls() {
 			onceFor(&s.Intentions, u, func() (facts.Access, error) { return c.accessTo(ctx, u) })
 		}
 	}
+}
+
+func (c *Collector) readServicesAhead(ctx context.Context) {
+	first := map[configentry.Service]*facts.Deployment{}
+	var calls []facts.Upstream
+	for _, d := range slices.Backward(c.Facts.ECS.Deployments) {
+		if d.Service() != "" && !d.Stopped() {
+			first[d.Subject()] = d
+			calls = append(calls, d.Calls()...)
+		}
+	}
+	s := &c.Facts.Services
+	readAhead(ctx, &s.Instances, slices.Collect(maps.Keys(first)),
+		func(ctx context.Context, service configentry.Service) ([]*api.ServiceEntry, error) {
+			return c.instancesOf(ctx, first[service])
+		})
+	readAhead(ctx, &s.Intentions, calls, c.accessTo)
+}
+
+func (c *Collector) instancesOf(ctx context.Context, d *facts.Deployment) ([]*api.ServiceEntry, error) {
+	partition, namespace := d.Config.Scope()
+	instances, meta, err := c.Servers.Client.Health().Service(d.Service(), "", false, queryOptions(ctx, partition, namespace))
+	return instances, c.incomplete(meta, err)
 }
 
 func (c *Collector) accessTo(ctx context.Context, u facts.Upstream) (facts.Access, error) {

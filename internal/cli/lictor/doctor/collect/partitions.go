@@ -109,8 +109,12 @@ func (c *Collector) readNames(ctx context.Context, p *facts.Partition) {
 		return
 	}
 	p.Proxies = facts.Of(c.sidecarsIn(ctx, p.Query))
+	var targets []configentry.Service
 	for _, n := range names {
-		to := n.Destination(p.Name)
+		targets = append(targets, n.Destination(p.Name))
+	}
+	readAhead(ctx, &p.NameTargets, targets, c.nameTarget)
+	for _, to := range targets {
 		onceFor(&p.NameTargets, to, func() (facts.NameTarget, error) { return c.nameTarget(ctx, to) })
 	}
 }
