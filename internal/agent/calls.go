@@ -21,10 +21,10 @@ func (s *server) knownCalls() *trafficapi.Calls {
 }
 
 // remoteCalls requests the call counters known to all other servers and their client agents.
-func (s *server) remoteCalls(ctx context.Context) (found []callstats.AgentCounts) {
+func (s *server) remoteCalls(ctx context.Context, query url.Values) (found []callstats.AgentCounts) {
 	var mu sync.Mutex
 	s.eachOtherServer(func(address string) {
-		answers, err := s.forward.Calls(ctx, address)
+		answers, err := s.forward.Calls(ctx, address, query)
 		if err != nil {
 			return // the response lists the missing agents
 		}

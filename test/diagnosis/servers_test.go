@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -61,7 +62,7 @@ func (w *world) newServer(n int) *server {
 		api.History.History = w.state.API.History.History
 		api.Proxies.Proxies.OtherStreams = w.streams
 		api.Traffic.Calls.Node = fmt.Sprint("server-", n)
-		api.Traffic.Calls.Others = func(context.Context) []callstats.AgentCounts { return w.countsOfOthers(s) }
+		api.Traffic.Calls.Others = func(context.Context, url.Values) []callstats.AgentCounts { return w.countsOfOthers(s) }
 	})
 	s.port = s.API.PeerHandler()
 	s.watcher = &attentionapi.Watcher{

@@ -131,6 +131,8 @@ var extensions = []extension{
 			{name: "service", description: "Only calls from and to this service."},
 			{name: "most", value: 0, description: "Group the services if there are more than this."},
 			{name: "group", description: "The group whose services are still listed individually."},
+			{name: "major", description: "If present, a blocking query returns early only for a change of services or config entries, " +
+				"a failed node, or the failure of a service's last healthy instance."},
 		},
 		response: trafficapi.ServiceMap{},
 	},
@@ -404,7 +406,10 @@ var extensions = []extension{
 	{
 		methods: "GET", path: "/v1/operator/attention", summary: "List cluster problems",
 		description: "Returns the problems that the overview of the web UI shows, by kind, the most urgent first.",
-		response:    []attentionapi.Concern{},
+		query: []parameter{
+			{name: "calls", description: "If present, the kind `calls` has all its findings in `Calls`, and lacks most of its advice."},
+		},
+		response: []attentionapi.Concern{},
 	},
 	{
 		methods: "GET", path: "/v1/operator/expirations", summary: "List upcoming expiries",

@@ -77,8 +77,9 @@ func (f *Forwarder) TokenUses(ctx context.Context, addr string, secret logging.S
 }
 
 // Calls requests the call counters known to the server at addr and its connected client agents.
-func (f *Forwarder) Calls(ctx context.Context, addr string) (answers []callstats.AgentCounts, err error) {
-	err = f.getWith(ctx, addr, &url.URL{Path: "/internal/connect/calls"}, http.Header{}, &answers, maxCallsResponse)
+func (f *Forwarder) Calls(ctx context.Context, addr string, query url.Values) (answers []callstats.AgentCounts, err error) {
+	target := &url.URL{Path: "/internal/connect/calls", RawQuery: query.Encode()}
+	err = f.getWith(ctx, addr, target, http.Header{}, &answers, maxCallsResponse)
 	return answers, err
 }
 

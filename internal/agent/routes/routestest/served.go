@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
@@ -223,7 +224,8 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 					Graph: trafficapi.Graph{Intentions: intentions}, Collect: func(context.Context) []callstats.AgentCounts { return nil },
 				},
 				Calls: &trafficapi.Calls{
-					History: &callstats.History{}, Node: "n1", Collector: &callstats.Collector{}, Others: func(context.Context) []callstats.AgentCounts { return nil },
+					History: &callstats.History{}, Node: "n1", Collector: &callstats.Collector{},
+					Others:  func(context.Context, url.Values) []callstats.AgentCounts { return nil },
 					Members: func() []gossip.Member { return nil }, Recorded: &callstats.Series{},
 				},
 			},

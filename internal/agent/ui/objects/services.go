@@ -65,9 +65,8 @@ func showServices(r *frame.Request) (any, error) {
 func addCalls(r *frame.Request, all []*ServiceSummary) {
 	var reads sync.WaitGroup
 	var findings traffic.Findings
-	reads.Go(func() { findings, _ = traffic.ReadFindings(r) })
 	var problems traffic.Problems
-	reads.Go(func() { problems, _ = traffic.ReadProblems(r) })
+	reads.Go(func() { problems, findings = traffic.ReadAll(r) })
 	figures, _ := traffic.ReadFigures(r)
 	modes, _ := traffic.ReadModes(r, r.Once())
 	reads.Wait()

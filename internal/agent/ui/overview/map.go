@@ -28,7 +28,8 @@ const (
 	maxFound    = 20 // services in a search result
 )
 
-// mapRefresh is how old rates and health on an open map can be. Other changes update the map immediately.
+// mapRefresh is how old rates and health on an open map can be. Other changes, and the failure of a service's last healthy
+// instance, update the map immediately.
 const mapRefresh = 10 * time.Second
 
 // call is the calls from one service to another, as returned by /v1/connect/map.
@@ -185,7 +186,7 @@ type cause struct {
 }
 
 func showMap(r *frame.Request) (any, error) {
-	query := url.Values{"most": {strconv.Itoa(maxServices)}}
+	query := url.Values{"most": {strconv.Itoa(maxServices)}, "major": {""}}
 	for _, name := range []string{"service", "group"} {
 		if value := r.Get(name); value != "" {
 			query.Set(name, value)
@@ -203,9 +204,9 @@ func showMap(r *frame.Request) (any, error) {
 		return nil, err
 	}
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
-	m.findings, _ = traffic.ReadFindings(r) // the map works without them
+	var problems traffic.Problems
+	problems, m.findings = traffic.ReadAll(r)
 	m.findings.AddPeriods(r)
-	problems, _ := traffic.ReadProblems(r)
 	if r.Get("removed") == "" {
 		m.Removed = m.dropRemoved(r, &found)
 	}

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"net/url"
 	"slices"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
@@ -12,14 +13,33 @@ import (
 // Problems are those of the overview, of all kinds and each with its effects.
 type Problems []finding.Finding
 
-// ReadProblems returns the problems of the page's partition. It fails without a leader, and then only ReadFindings has any.
-func ReadProblems(r *frame.Request) (all Problems, err error) {
-	var kinds []struct{ Items Problems }
-	_, err = r.Client.Raw().Query("/v1/operator/attention", &kinds, frame.NeedsLeader(r.Once()))
+// ReadProblems returns the problems of the page's partition, and the result of ReadFindings, which the leader derives from the same
+// reports. Both are nil without a leader, and the findings also with a leader of 0.7.0.
+func ReadProblems(r *frame.Request) (all Problems, findings Findings) {
+	var kinds []struct {
+		Items Problems
+		Calls Findings
+	}
+	query := frame.WithQuery(frame.NeedsLeader(r.Once()), url.Values{"calls": {""}})
+	if _, err := r.Client.Raw().Query("/v1/operator/attention", &kinds, query); err != nil {
+		return nil, nil
+	}
 	for _, kind := range kinds {
 		all = append(all, kind.Items...)
+		if kind.Calls != nil {
+			findings = append(Findings{}, kind.Calls.errorsFirst()...)
+		}
 	}
-	return all, err
+	return all, findings
+}
+
+// ReadAll is ReadProblems, but reads missing findings from any server. Pages work without either.
+func ReadAll(r *frame.Request) (Problems, Findings) {
+	all, findings := ReadProblems(r)
+	if findings == nil {
+		findings, _ = ReadFindings(r)
+	}
+	return all, findings
 }
 
 // Complete returns some findings about the calls of a service together with its other problems, errors first. These are the ones that

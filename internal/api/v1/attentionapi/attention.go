@@ -45,6 +45,9 @@ type Concern struct {
 	Resolved []finding.Finding `json:",omitempty"` // the latest problems that ended in the last day
 	Advice   []finding.Finding `json:",omitempty"` // the first unmeasured calls and settings without effect; no problems
 
+	// With ?calls, the kind calls has the response of `/v1/connect/problems?effects` here, and its `Advice` is incomplete.
+	Calls []finding.CallProblem `json:",omitzero"`
+
 	list    tracker.List
 	partial bool // a source has not responded, so a missing item may not be resolved
 }
@@ -145,16 +148,23 @@ func (a *API) Subject() httpserver.Subject {
 
 // attention handles GET /v1/operator/attention.
 func (a *API) attention(r *httpserver.Request) (any, error) {
-	return r.Answer(a.Attention(r.Context(), r.Caller, r.Scope.Partition, r.Read))
+	return r.Answer(a.concerns(r.Context(), r.Caller, r.Scope.Partition, r.Query.Has("calls"), r.Read))
 }
 
 // Attention returns the problems of a partition that the caller may read, the most urgent kind first. Kinds without problems
 // have a count of 0.
 func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string, r operation.Read) ([]*Concern, operation.Meta, error) {
+	return a.concerns(ctx, caller, partition, false, r)
+}
+
+// concerns is Attention, which sets Concern.Calls if allCalls is true.
+func (a *API) concerns(ctx context.Context, caller acl.Caller, partition string, allCalls bool, r operation.Read,
+) ([]*Concern, operation.Meta, error) {
 	var out []*Concern
 	meta, err := a.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
 		l := a.newRequest(ctx, caller, tx, partition, a.newStreams(ctx))
 		l.ws = ws
+		l.allCalls = allCalls
 		var err error
 		if out, err = l.find(kinds); err != nil {
 			return 0, err
@@ -187,6 +197,8 @@ type request struct {
 	streams *streams
 	facts   clusterdiag.Facts
 	view    *view.View
+
+	allCalls bool // see Concern.Calls
 }
 
 func (a *API) newRequest(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string, open *streams) *request {

@@ -1,6 +1,12 @@
 package attentionapi
 
-import "github.com/lictor/lictor/internal/diagnosis/tracker"
+import (
+	"slices"
+
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
+	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
 
 // Kinds of problems, in their order among equally urgent ones. Each is the Group of its codes.
 const (
@@ -64,7 +70,16 @@ func (k *kind) list(partition string) tracker.List {
 
 // calls adds the findings about calls, which have rules of their own and are in the order in which to solve them.
 func (l *request) calls(c *Concern) error {
-	found, err := l.Findings(l.ctx, l.caller, l.tx, l.scope.Partition)
+	partition := l.scope.Partition
+	if l.allCalls {
+		partition = tenancy.Wildcard // saves the rules for advice; complete drops the other partitions
+	}
+	found, err := l.Findings(l.ctx, l.caller, l.tx, partition)
+	if l.allCalls {
+		c.Calls = finding.CallProblems(slices.DeleteFunc(l.view.Calls(found), func(f finding.Finding) bool {
+			return !f.InPartition(l.scope.Partition)
+		}))
+	}
 	for _, f := range found {
 		if !f.Code.IsAdvice() {
 			c.Items = append(c.Items, f)

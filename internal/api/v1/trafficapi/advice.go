@@ -59,7 +59,7 @@ func (a *API) ProxyWarnings(ctx context.Context, caller acl.Caller, before, afte
 			}
 		}
 	}
-	responses := a.Calls.OfAgents(ctx)
+	responses := a.Calls.Current(ctx)
 	old, err := a.Graph.readFacts(before, caller, responses, services...)
 	if err != nil {
 		return nil, err

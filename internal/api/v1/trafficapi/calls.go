@@ -3,6 +3,7 @@ package trafficapi
 import (
 	"context"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,10 +27,12 @@ type Calls struct {
 	// Registrar returns the caller for the token of a proxy's registration at this agent. It may be nil.
 	Registrar func(ctx context.Context, in tenancy.Scope, proxyID string) (acl.Caller, error)
 
-	Collector *callstats.Collector                              // client agents connected to this server
-	Others    func(ctx context.Context) []callstats.AgentCounts // counters of the other servers and their client agents
-	Members   func() []gossip.Member                            // all agents
-	Recorded  *callstats.Series                                 // traffic of the last hour
+	// Others requests GET /internal/connect/calls from the other servers: their counters, and those of their client agents.
+	Others func(ctx context.Context, query url.Values) []callstats.AgentCounts
+
+	Collector *callstats.Collector   // client agents connected to this server
+	Members   func() []gossip.Member // all agents
+	Recorded  *callstats.Series      // traffic of the last hour
 	// Judge returns reports with the failures as they are declared or usual. It may be nil.
 	Judge func([]callstats.AgentCounts) []callstats.AgentCounts
 
@@ -100,7 +103,16 @@ func (c *Calls) Local(ctx context.Context) []callstats.AgentCounts {
 
 // OfAgents returns the counters of each agent that responds in time, as the judge counts them.
 func (c *Calls) OfAgents(ctx context.Context) []callstats.AgentCounts {
-	reports := callstats.WithoutConfirmed(c.reported(ctx))
+	return c.judged(c.reported(ctx, nil))
+}
+
+// Current is OfAgents for those who read only the figures of the last hour and the statuses. The other servers omit the rest.
+func (c *Calls) Current(ctx context.Context) []callstats.AgentCounts {
+	return c.judged(c.reported(ctx, url.Values{"current": {""}}))
+}
+
+func (c *Calls) judged(reports []callstats.AgentCounts) []callstats.AgentCounts {
+	reports = callstats.WithoutConfirmed(reports)
 	if c.Judge == nil {
 		return reports
 	}
@@ -108,11 +120,11 @@ func (c *Calls) OfAgents(ctx context.Context) []callstats.AgentCounts {
 }
 
 // reported returns the counters as the proxies have reported them. Only the history, which learns what is usual, reads these.
-func (c *Calls) reported(ctx context.Context) []callstats.AgentCounts {
+func (c *Calls) reported(ctx context.Context, query url.Values) []callstats.AgentCounts {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	others := make(chan []callstats.AgentCounts, 1)
-	go func() { others <- c.Others(ctx) }()
+	go func() { others <- c.Others(ctx, query) }()
 	answers := c.Local(ctx)
 	return append(answers, <-others...)
 }
@@ -197,5 +209,16 @@ func (a *API) takeCalls(r *httpserver.Request) (any, error) {
 
 // localCalls handles GET /internal/connect/calls, a request from another server.
 func (a *API) localCalls(r *httpserver.Request) (any, error) {
-	return a.Calls.Local(r.Context()), nil
+	all := a.Calls.Local(r.Context())
+	if !r.Query.Has("current") {
+		return all, nil
+	}
+	current := make([]callstats.AgentCounts, len(all))
+	for n := range all {
+		current[n] = callstats.AgentCounts{Node: all[n].Node, Figures: slices.Clone(all[n].Figures), Proxies: all[n].Proxies}
+		for i := range current[n].Figures {
+			current[n].Figures[i].Total = callstats.Total{}
+		}
+	}
+	return current, nil
 }

@@ -15,7 +15,7 @@ import (
 
 // RecordChanges adds the present state of all services to Graph.Changes. The leader calls it every few seconds.
 func (a *API) RecordChanges(ctx context.Context) error {
-	responses := a.Calls.reported(ctx)
+	responses := a.Calls.reported(ctx, nil)
 	tx, statuses := a.Graph.Store.Read(), latestStatuses(responses)
 	tasks, err := readTasks(tx, statuses)
 	if err != nil {

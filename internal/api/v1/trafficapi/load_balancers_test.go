@@ -2,6 +2,7 @@ package trafficapi_test
 
 import (
 	"context"
+	"net/url"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,7 +46,7 @@ func newBalanced(t *testing.T, setting string, calls *callstats.LoadBalancerCall
 	known := heard()
 	known.Recorded = &callstats.Series{}
 	known.Members = func() []gossip.Member { return nil }
-	known.Others = func(context.Context) []callstats.AgentCounts {
+	known.Others = func(context.Context, url.Values) []callstats.AgentCounts {
 		status := callstats.KnownStatus{Service: named("web"), Status: callstats.Status{ID: "web-proxy", LoadBalancer: calls}}
 		return []callstats.AgentCounts{{Node: "n1", Proxies: []callstats.KnownStatus{status}}}
 	}

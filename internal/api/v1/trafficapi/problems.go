@@ -21,7 +21,7 @@ import (
 // Findings returns the problems with calls from and to the services of a partition or of all ("*"), in the order of finding.Compare.
 // A problem needs service:read on both services, and intention:read on the called one. For one partition, its advice follows.
 func (a *API) Findings(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string) ([]finding.Finding, error) {
-	responses := a.Calls.OfAgents(ctx)
+	responses := a.Calls.Current(ctx)
 	facts, err := a.Graph.readFacts(tx, caller, responses)
 	inPartition := func(s configentry.Service) bool { return partition == tenancy.Wildcard || s.Partition == partition }
 	found := findingsOf(calldiag.Findings(facts), inPartition)
@@ -46,7 +46,7 @@ func findingsOf(all []finding.Finding, wanted func(configentry.Service) bool) []
 func (a *API) Explain(ctx context.Context, caller acl.Caller, source configentry.Service, targets, gateways []configentry.Service,
 ) ([]finding.Finding, calldiag.Evidence, error) {
 	source = source.Folded()
-	tx, responses := a.Graph.Store.Latest(), a.Calls.OfAgents(ctx)
+	tx, responses := a.Graph.Store.Latest(), a.Calls.Current(ctx)
 	facts, err := a.Graph.readFacts(tx, caller, responses, append(slices.Clone(targets), source)...)
 	if err != nil {
 		return nil, calldiag.Evidence{}, err
@@ -85,7 +85,7 @@ func (e Graph) listed(tx *state.Tx, facts *calldiag.Facts) []finding.Finding {
 
 // ProxyKinds returns which proxy each sidecar has last reported to be.
 func (a *API) ProxyKinds(ctx context.Context) configapi.ProxyKinds {
-	statuses := latestStatuses(a.Calls.OfAgents(ctx))
+	statuses := latestStatuses(a.Calls.Current(ctx))
 	return func(i *catalog.Instance) string {
 		service := configentry.Service{Name: i.Proxy.DestinationServiceName, Scope: i.Scope}.Folded()
 		if known := statuses[service][keyOf(i)]; known != nil {
@@ -120,7 +120,7 @@ func (a *API) Problems(ctx context.Context, caller acl.Caller, wanted func(confi
 	caller.SkipCheck() // an empty list needs no permission
 	r.MinIndex = 0
 	meta, err = a.Graph.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, _ memdb.WatchSet) (uint64, error) {
-		facts, err := a.Graph.readFacts(tx, caller, a.Calls.OfAgents(ctx))
+		facts, err := a.Graph.readFacts(tx, caller, a.Calls.Current(ctx))
 		found = finding.CallProblems(findingsOf(a.Graph.listed(tx, facts), wanted))
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), err
 	})

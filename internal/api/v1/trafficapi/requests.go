@@ -56,7 +56,7 @@ func mayReadPaths(caller acl.Caller, service configentry.Service) bool {
 
 func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller, known *Calls, service configentry.Service,
 ) (*requesttable.Facts, error) {
-	responses := known.reported(ctx) // This also makes client agents send their reports.
+	responses := known.reported(ctx, nil) // This also makes client agents send their reports.
 	r := &factReader{tx: tx, statuses: latestStatuses(responses)}
 	called := &calldiag.Service{}
 	r.addProxies(service, called)

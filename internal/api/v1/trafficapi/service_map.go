@@ -78,6 +78,7 @@ type MapRead struct {
 	Service configentry.Service // only calls from and to this service; without a name all
 	Most    int                 // maximum number of individually listed services; above it, services are grouped, except those of Group. 0 is unlimited
 	Group   string
+	Major   bool // a blocking query returns before its wait time only for what hasMajorChange reports
 	operation.Read
 }
 
@@ -103,7 +104,12 @@ func (e Graph) Map(ctx context.Context, caller acl.Caller, known *Calls, req Map
 		if ws != nil && index <= req.MinIndex {
 			return index, nil
 		}
-		responses := known.OfAgents(ctx)
+		if ws != nil && req.Major {
+			if major, err := hasMajorChange(tx, req.Scope, req.MinIndex); err != nil || !major {
+				return req.MinIndex, err
+			}
+		}
+		responses := known.Current(ctx)
 		figures, silent := known.mergeFor(caller, req.Partition, responses)
 		m := &mapBuilder{tx: tx, caller: caller, req: req, rules: map[configentry.Service]*destinationRules{}, wildcards: map[callstats.Pair]*callstats.Counts{}}
 		out = &m.ServiceMap
@@ -339,7 +345,7 @@ func (m *mapBuilder) rulesOf(to configentry.Service) (*destinationRules, error) 
 
 // serviceMap handles GET /v1/connect/map.
 func (a *API) serviceMap(r *httpserver.Request) (any, error) {
-	req := MapRead{Scope: r.Scope, Group: r.Query.Get("group"), Read: r.Read}
+	req := MapRead{Scope: r.Scope, Group: r.Query.Get("group"), Major: r.Query.Has("major"), Read: r.Read}
 	req.Most, _ = strconv.Atoi(r.Query.Get("most")) // an invalid number counts as 0
 	if name := r.Query.Get("service"); name != "" {
 		var err error

@@ -3,6 +3,7 @@ package trafficapi_test
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +29,7 @@ func named(name string) configentry.Service {
 func heard(figures ...callstats.Counts) *trafficapi.Calls {
 	return &trafficapi.Calls{
 		History: &callstats.History{}, Node: "srv1", Collector: &callstats.Collector{Request: func() {}},
-		Others: func(context.Context) []callstats.AgentCounts {
+		Others: func(context.Context, url.Values) []callstats.AgentCounts {
 			return []callstats.AgentCounts{{Node: "task1", Figures: figures}}
 		},
 		Members: func() (all []gossip.Member) {
