@@ -431,7 +431,7 @@ func TestThreads_FollowConcurrency(t *testing.T) {
 		c := newCluster(t)
 		c.variables = map[string]string{"GOMAXPROCS": tc.variable}
 		r := c.run(c.start("127.0.0.1", 0), func(config *Config) { config.Envoy.Concurrency = tc.concurrency })
-		<-r.ready
+		r.awaitReady()
 		if got := runtime.GOMAXPROCS(0); got != tc.want {
 			t.Errorf("%+v: %d threads", tc, got)
 		}
