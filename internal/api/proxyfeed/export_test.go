@@ -29,3 +29,6 @@ func (e *Proxies) Held() int {
 	defer e.groupsMu.Unlock()
 	return len(e.groups) + e.sharedRules.Len() + e.sharedCallable.Len() + e.sharedChains.Len() + e.sharedUsed.Len() + e.sharedRevocations.Len()
 }
+
+// Watch identifies the goroutine that watches the feed's own rows.
+func (f *Feed) Watch() any { return f.watch }

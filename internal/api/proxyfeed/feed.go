@@ -9,8 +9,6 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/lib/admission"
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/ownstack"
@@ -36,6 +34,8 @@ type Feed struct {
 	source     atomic.Pointer[feedSource] // nil before the registration
 
 	ws         memdb.WatchSet   // rows read for the last snapshot, without those of group; nil before the first
+	watch      *rowWatch        // of ws; nil until the next wait
+	content    <-chan struct{}  // identifies the state that ws was read from, see state.Tx.RestoredCh
 	read       time.Time        // when ws was read
 	stale      <-chan struct{}  // closed when this server may be out of date; of the last snapshot
 	authorized *catalog.Service // the last authorized registration; nil before the first
@@ -72,6 +72,7 @@ func (f *Feed) Close() {
 	if _, listed := f.feeds.LoadAndDelete(f); listed && f.authorized != nil {
 		f.ends.add(f.Store.Read(), f.streamEnd())
 	}
+	f.stopWatch()
 	f.group.leave()
 	f.refs.Release()
 	if f.endUses != nil {
@@ -123,52 +124,13 @@ func (f *Feed) next(ctx context.Context, send func(*proxycfg.Snapshot)) error {
 	}
 }
 
-// wait returns when there may be something new.
-func (f *Feed) wait(ctx context.Context) error {
-	if expiry := firstExpiry(&f.caller, f.registrar); !expiry.IsZero() {
-		over := make(chan struct{})
-		defer time.AfterFunc(expiry.Sub(f.Time()), func() { close(over) }).Stop()
-		f.ws.Add(over)
-		defer delete(f.ws, over)
-	}
-	if f.group != nil {
-		f.ws.Add(f.sidecar.replaced)
-		defer delete(f.ws, f.sidecar.replaced)
-	}
-	if err := f.ws.WatchCtx(ctx); err != nil {
-		return err
-	}
-	select {
-	case <-f.stale:
-		return errStale
-	default:
-	}
-	if rest := minInterval - time.Since(f.read); rest > 0 { // a group has its own interval
-		backoff.For(ctx, rest)
-	}
-	admission.Pace()
-	return ctx.Err()
-}
-
-// firstExpiry returns the zero time if no token of the callers, which may be nil, expires.
-func firstExpiry(callers ...*acl.Caller) (first time.Time) {
-	for _, c := range callers {
-		if c == nil || c.Token == nil || c.Token.ExpirationTime == nil {
-			continue
-		}
-		if first.IsZero() || c.Token.ExpirationTime.Before(first) {
-			first = *c.Token.ExpirationTime
-		}
-	}
-	return first
-}
-
 // snapshot returns the current snapshot, nil if it equals the last one and before the first registration. It fails once the
 // token is revoked, which ends the stream.
 func (f *Feed) snapshot() (*proxycfg.Snapshot, error) {
-	if f.group != nil && unchanged(f.ws) && !f.registrarExpired() { // only the shared configuration has changed
+	if f.group != nil && unchanged(f.ws) && !f.tokenExpired(f.registrar) { // only the shared configuration has changed
 		return f.sidecarSnapshot()
 	}
+	f.stopWatch()
 	f.read = time.Now()
 	var s *proxycfg.Snapshot
 	var err error
@@ -182,6 +144,7 @@ func (f *Feed) newSnapshot() (*proxycfg.Snapshot, error) {
 	f.ws.Add(f.stale)
 	f.ws.Add(f.Store.RestoredCh())
 	tx := f.Store.Read()
+	f.content = tx.RestoredCh()
 	now, token, err := f.registered(tx, f.ws)
 	if err != nil {
 		return nil, err

@@ -46,11 +46,6 @@ func (f *Feed) closeRegistrar() {
 	f.registrar = nil
 }
 
-// registrarExpired reports whether the registrar's token has reached its expiry, which changes no row.
-func (f *Feed) registrarExpired() bool {
-	return f.registrar != nil && f.registrar.Token != nil && f.registrar.Token.Expired(f.Time())
-}
-
 // permissionsOf returns the zero value for a nil registrar.
 func permissionsOf(registrar *acl.Caller) acl.AuthorizerID {
 	if registrar == nil {

@@ -83,6 +83,7 @@ type sidecarConfig struct {
 	// newDenial is set if a permission was denied that the last version did not need. It is recorded for each token at once;
 	// allowed checks, such as that of a new task's node, can wait for the next snapshot.
 	newDenial     bool
+	onlyEndpoints bool          // snapshot has the settings of the last version
 	needsLocality bool          // see groupSettings
 	replaced      chan struct{} // closed once the group has another version
 }
@@ -142,8 +143,7 @@ func (f *Feed) sidecarSnapshot() (*proxycfg.Snapshot, error) {
 		c = f.group.config.Load()
 	}
 	f.sidecar = c
-	now, err := f.Resolver.Refresh(f.Store.Latest(), nil, f.caller) // in a state that is at least as new as c
-	if err != nil || now.Authorizer.Key != f.caller.Authorizer.Key {
+	if same, err := f.samePermissions(f.Store.Latest()); !same { // in a state that is at least as new as c
 		return nil, err // other permissions also fire f.ws
 	}
 	if f.registrar != nil {
@@ -161,6 +161,20 @@ func (f *Feed) sidecarSnapshot() (*proxycfg.Snapshot, error) {
 		return nil, c.err
 	}
 	return c.common.OfInstance(f.authorized), nil
+}
+
+// samePermissions reports whether the token has the permissions of f.caller in tx, the latest state. It fails for a revoked token.
+//
+// The lookup is needed only if f.ws may not show a change yet: a commit is visible before its watches fire, and so is a restored
+// state. Store.Latest has a version only once the watches of all commits up to that state have fired.
+func (f *Feed) samePermissions(tx *state.Tx) (bool, error) {
+	watchesCurrent := tx.Version() != 0 && tx.RestoredCh() == f.content
+	if watchesCurrent && unchanged(f.ws) && !f.tokenExpired(&f.caller) {
+		f.Resolver.NoteUse(f.caller.Token)
+		return true, nil
+	}
+	now, err := f.Resolver.Refresh(tx, nil, f.caller)
+	return err == nil && now.Authorizer.Key == f.caller.Authorizer.Key, err
 }
 
 // sentRevision returns 0 unless the last snapshot was that of a group.
@@ -210,6 +224,8 @@ func (g *sidecarGroup) refresh(last *proxycfg.Snapshot) (rows memdb.WatchSet, re
 	g.rows, c.needsLocality = g.view.allRows(), g.view.needsLocality
 	switch {
 	case c.err != nil:
+	case c.onlyEndpoints && c.snapshot != old.snapshot:
+		c.common = old.common.WithEndpoints(c.snapshot)
 	case old == nil || c.snapshot != old.snapshot:
 		c.common = proxycfg.NewCommon(c.snapshot)
 	case c.newDenial:
@@ -238,6 +254,7 @@ func (g *sidecarGroup) compute(old *sidecarConfig, last *proxycfg.Snapshot) (c *
 	}()
 	if old != nil && old.err == nil {
 		if c.snapshot, c.uses = g.view.updateEndpoints(old.snapshot, old.uses), old.uses; c.snapshot != nil {
+			c.onlyEndpoints = true
 			return c
 		}
 		last = old.snapshot

@@ -98,7 +98,7 @@ func (v *View) allRows() memdb.WatchSet {
 // in uses.
 func (v *View) updateEndpoints(s *proxycfg.Snapshot, uses *acl.Uses) *proxycfg.Snapshot {
 	now := *v
-	now.tx, now.caller.Uses = v.Store.Read(), &acl.Uses{}
+	now.tx, now.caller.Uses = v.Store.Latest(), &acl.Uses{}
 	if !unchanged(v.ws) {
 		return nil
 	}

@@ -76,6 +76,8 @@ type Snapshot struct {
 type Common struct {
 	*Snapshot
 	Revision Revision
+	// Settings is equal for revisions that are known to differ only in what Snapshot.SameSettings ignores.
+	Settings Revision
 }
 
 // Revision identifies a Common within this process: it is the cache key for what is derived from it.
@@ -85,7 +87,17 @@ type Revision uint64
 var lastRevision atomic.Uint64
 
 // NewCommon returns a snapshot without the fields of an instance as a new revision.
-func NewCommon(s *Snapshot) *Common { return &Common{s, Revision(lastRevision.Add(1))} }
+func NewCommon(s *Snapshot) *Common {
+	revision := Revision(lastRevision.Add(1))
+	return &Common{Snapshot: s, Revision: revision, Settings: revision}
+}
+
+// WithEndpoints is NewCommon for a snapshot that has the same settings as c, which saves later layers the comparison.
+func (c *Common) WithEndpoints(s *Snapshot) *Common {
+	next := NewCommon(s)
+	next.Settings = c.Settings
+	return next
+}
 
 // OfInstance returns the configuration of a registered sidecar with a common configuration. Only the ID, the addresses
 // and other fields that do not affect the rest are its own.

@@ -37,7 +37,8 @@ type commonResources struct {
 	builder  *Builder           // the state after the last full build
 
 	snapshot *proxycfg.Snapshot
-	owners   map[string]int // see clusterOwners; nil if each change needs a full build
+	settings proxycfg.Revision // of snapshot, see proxycfg.Common
+	owners   map[string]int    // see clusterOwners; nil if each change needs a full build
 }
 
 // instanceResources are the resources of an instance beside the common ones.
@@ -129,10 +130,11 @@ func (m *Builder) shareCommon(s *proxycfg.Snapshot) *commonResources {
 			Cache: m.Cache, refs: parts, commonOnly: true, sourceChanged: m.sourceChanged,
 		}
 		ownstack.Run(func() {
-			if c = group.updateEndpoints(s.Common.Snapshot, last); c == nil {
+			if c = group.updateEndpoints(s.Common, last); c == nil {
 				c = group.buildCommon(s.Common.Snapshot, last)
 			}
 		})
+		c.settings = s.Common.Settings
 		return c, nil
 	})
 	return m.common

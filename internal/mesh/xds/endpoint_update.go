@@ -43,8 +43,13 @@ func (b *Part) clusterOwners() map[string]int {
 
 // updateEndpoints is buildCommon for the most frequent change, that of endpoints alone: it replaces their resources and keeps
 // all others. It returns nil for any other change.
-func (m *Builder) updateEndpoints(s *proxycfg.Snapshot, last *commonResources) *commonResources {
-	if last == nil || last.owners == nil || !s.SameSettings(last.snapshot) || len(s.DirectInstances()) > 0 {
+func (m *Builder) updateEndpoints(common *proxycfg.Common, last *commonResources) *commonResources {
+	if last == nil || last.owners == nil {
+		return nil
+	}
+	s := common.Snapshot
+	sameSettings := common.Settings == last.settings || s.SameSettings(last.snapshot)
+	if !sameSettings || len(s.DirectInstances()) > 0 {
 		return nil
 	}
 	c, b := *last, &Part{Snapshot: s, parent: m, Version: m.Version}
