@@ -127,3 +127,51 @@ func TestAssignmentKey_KnowsAllFields(t *testing.T) {
 		t.Errorf("an endpoint and its location have %d fields, want 15", n)
 	}
 }
+
+// Each caller of a service builds its resources after a change of endpoints. The source address, which all tasks have, adds only a
+// copy of the table of types to that: its clusters are not decoded and encoded again.
+func TestBuilder_EndpointsWithLocalSource(t *testing.T) {
+	allocations := func(s *proxycfg.Snapshot) float64 {
+		const runs = 10
+		var changes []*proxycfg.Snapshot
+		for n := range runs + 2 {
+			changes = append(changes, withEndpoints(s, func(list []proxycfg.Endpoint) []proxycfg.Endpoint {
+				return append(list, proxycfg.Endpoint{Address: fmt.Sprint("10.9.0.", n), Port: 20000, Weight: 1, Healthy: true})
+			}))
+		}
+		var cache Cache
+		first, b := &Builder{Internal: true, Cache: &cache}, &Builder{Internal: true, Cache: &cache}
+		for _, change := range changes {
+			first.refs = nil // never released, so the cache has the common resources of each change
+			if _, err := first.Build(change); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return testing.AllocsPerRun(runs, func() {
+			_, _ = b.Build(changes[0]) // the same as for first
+			changes = changes[1:]
+		})
+	}
+	without, with := allocations(shop(calls(stock()))), allocations(shop(calls(stock()), withDefaultSource))
+	if without > 10 || with > without+5 {
+		t.Errorf("a build takes %v allocations, and %v with a source address, want at most 10 and 5 more", without, with)
+	}
+}
+
+// Settings of the same revision are not compared, which would cost each calling service more than its endpoints do.
+func TestBuilder_KnownSettings(t *testing.T) {
+	s := shop(calls(stock()))
+	s.Common = withoutInstance(s)
+	b := &Builder{Internal: true, Cache: &Cache{}}
+	if _, err := b.Build(s); err != nil {
+		t.Fatal(err)
+	}
+	full := b.common.builder
+
+	next := withEndpoints(s, func(list []proxycfg.Endpoint) []proxycfg.Endpoint { return list })
+	next.Common.ConfigIndex++ // only a comparison finds this
+	next.Common = s.Common.WithEndpoints(next.Common.Snapshot)
+	if _, err := b.Build(next); err != nil || b.common.builder != full {
+		t.Errorf("Build() = %v, full build: %v, want none", err, b.common.builder != full)
+	}
+}

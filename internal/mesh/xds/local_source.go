@@ -24,36 +24,63 @@ func (m *Builder) noteSource(source netip.Addr) {
 	}
 }
 
+// localSource is what the clusters of the application depend on, besides their shared settings.
+type localSource struct {
+	address     netip.Addr
+	explicit    bool // service-defaults have chosen the address
+	mayBeSocket bool // the application may listen at a Unix socket
+}
+
+// sourcedClusters are the clusters of an instance, with their inputs. Most builds change only endpoints, and reuse them.
+type sourcedClusters struct {
+	source      localSource
+	shared, own map[string]Resource
+}
+
 // withLocalSource returns resources in which the clusters of the application connect from an address, if it is valid. That address
 // differs between the instances that share all other settings of these clusters.
 func (m *Builder) withLocalSource(all Resources, proxy *catalog.Proxy, from netip.Addr) Resources {
 	if !from.IsValid() {
+		m.sourced = nil
 		return all
 	}
-	explicit := proxy.Config[proxycfg.LocalSourceKey] == configentry.SourceInstance
-	mayBeSocket := proxy.LocalServiceSocketPath != "" || hasCustomLocalCluster(proxy)
+	source := localSource{
+		address:     from,
+		explicit:    proxy.Config[proxycfg.LocalSourceKey] == configentry.SourceInstance,
+		mayBeSocket: proxy.LocalServiceSocketPath != "" || hasCustomLocalCluster(proxy),
+	}
+	if m.sourced == nil || m.sourced.source != source || !EqualVersions(m.sourced.shared, all[Cluster]) {
+		m.sourced = &sourcedClusters{source: source, own: m.bindClusters(all[Cluster], source)}
+	}
+	m.sourced.shared = all[Cluster] // also if it is equal, for the fast path of EqualVersions
 
-	b := &Part{Version: m.Version, out: maps.Clone(all)}
-	b.out[Cluster] = maps.Clone(all[Cluster])
-	for name, r := range all[Cluster] {
+	out := maps.Clone(all)
+	out[Cluster] = m.sourced.own
+	return out
+}
+
+// bindClusters returns a copy of clusters in which those of the application have the source address.
+func (m *Builder) bindClusters(clusters map[string]Resource, source localSource) map[string]Resource {
+	b := &Part{Version: m.Version, out: Resources{Cluster: maps.Clone(clusters)}}
+	for name, r := range clusters {
 		local := name == localApp || strings.HasPrefix(name, localApp+"~") || strings.HasPrefix(name, exposedPrefix)
-		unsuited := mayBeSocket && (name == localApp || name == localApp+firstAttemptSuffix)
+		unsuited := source.mayBeSocket && (name == localApp || name == localApp+firstAttemptSuffix)
 		c := new(cluster.Cluster)
-		if !local || unsuited && !explicit || r.Body.UnmarshalTo(c) != nil || c.UpstreamBindConfig != nil {
+		if !local || unsuited && !source.explicit || r.Body.UnmarshalTo(c) != nil || c.UpstreamBindConfig != nil {
 			continue
 		}
 
 		c.UpstreamBindConfig = &core.BindConfig{SourceAddress: &core.SocketAddress{
-			Address: from.String(), PortSpecifier: &core.SocketAddress_PortValue{},
+			Address: source.address.String(), PortSpecifier: &core.SocketAddress_PortValue{},
 		}}
 		// 0.7.0 requires that a cluster with the rules of open connections stays as it has served it.
-		released := explicit && c.GetType() == cluster.Cluster_EDS && !b.Has(Cluster, rulesPrefix+name)
+		released := source.explicit && c.GetType() == cluster.Cluster_EDS && !b.Has(Cluster, rulesPrefix+name)
 		if onLinux && !unsuited && !released {
 			c.UpstreamBindConfig.SocketOptions = []*core.SocketOption{xdstransport.DelayPortChoice()}
 		}
 		_ = b.Add(Cluster, name, c) // it was valid without the address
 	}
-	return b.out
+	return b.out[Cluster]
 }
 
 func hasCustomLocalCluster(proxy *catalog.Proxy) bool {

@@ -146,3 +146,27 @@ func TestDirectCluster_SameInBootstrap(t *testing.T) {
 		t.Errorf("the bootstrap has %v, %v, want %v", got, err, want)
 	}
 }
+
+// A builder reuses the clusters with a source address only while all their inputs stay the same.
+func TestLocalSource_ChangedInputs(t *testing.T) {
+	changes := []func(*proxycfg.Snapshot){
+		func(s *proxycfg.Snapshot) {
+			s.Proxy.TaggedAddresses[proxycfg.LocalSourceTag] = catalog.ServiceAddress{Address: "10.0.0.8"}
+		},
+		func(s *proxycfg.Snapshot) { s.Proxy.TaggedAddresses = nil },
+		func(s *proxycfg.Snapshot) { s.Proxy.Proxy.LocalServicePort++ },
+		func(s *proxycfg.Snapshot) { s.Proxy.Proxy.LocalServiceSocketPath = "/run/app.sock" },
+		configured(proxycfg.LocalSourceKey, "instance"),
+		calls(stock()),
+	}
+	b := &Builder{Internal: true}
+	for n, change := range changes {
+		for _, s := range []*proxycfg.Snapshot{shop(withDefaultSource), shop(withDefaultSource, change)} {
+			got, _ := b.Build(s)
+			want, _ := (&Builder{Internal: true}).Build(s)
+			if len(want[Cluster]) == 0 || !EqualVersions(got[Cluster], want[Cluster]) {
+				t.Errorf("change %d: Build() = %v, want %v", n, versions(got), versions(want))
+			}
+		}
+	}
+}
