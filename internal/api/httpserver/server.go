@@ -42,6 +42,10 @@ const (
 // can be under way, and many clients do not retry it, even after the GOAWAY of HTTP/2.
 const defaultIdleTimeout = 2 * time.Minute
 
+// noHeaderTable turns off HPACK's dynamic table for responses; 0 would be the default size. The table saves some hundred bytes
+// in a later response, and takes 4 KiB in each of thousands of connections that are mostly idle.
+const noHeaderTable = 1
+
 // NewServer returns a server for h with HTTP/1.1, and HTTP/2 over TLS. Serve on a listener from NewListener.
 func NewServer(h http.Handler, limits Limits, log *slog.Logger) *http.Server {
 	query := orDefault(limits.MaxQueryTime, defaultQueryTime)
@@ -56,9 +60,11 @@ func NewServer(h http.Handler, limits Limits, log *slog.Logger) *http.Server {
 		WriteTimeout:      query + query/8 + orDefault(limits.ResponseTimeout, limit.ResponseTime), // with jitter; finished responses have a shorter deadline
 		MaxHeaderBytes:    orDefault(limits.MaxHeaderBytes, defaultHeaderBytes),
 		Protocols:         protocols,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: streamsPerConn, MaxReceiveBufferPerStream: maxLoginBody},
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		ConnContext:       withConn,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: streamsPerConn, MaxReceiveBufferPerStream: maxLoginBody, MaxEncoderHeaderTableSize: noHeaderTable,
+		},
+		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		ConnContext: withConn,
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			markRequestStarted(conn, state)
 			unused.track(conn, state)
