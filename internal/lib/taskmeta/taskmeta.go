@@ -77,6 +77,7 @@ func (t *Task) Started() (first time.Time) {
 
 // Limits are the limits of all containers of a task together.
 type Limits struct {
+	CPU    float64 // vCPUs, not the CPU units of a task definition; 0 without a limit
 	Memory float64 // MiB; 0 without a limit
 }
 

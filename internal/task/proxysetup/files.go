@@ -98,12 +98,17 @@ func encodeConfig(config *dataplane.Config, login object) ([]byte, error) {
 		consul["credentials"] = object{"type": "login", "login": login}
 	}
 
+	envoy := object{"readyBindAddress": config.Envoy.ReadyBindAddress, "readyBindPort": config.Envoy.ReadyBindPort}
+	if workers := config.Envoy.Concurrency; workers != dataplane.Defaults().Envoy.Concurrency {
+		envoy["concurrency"] = workers
+	}
+
 	proxy := config.Proxy
 	file := object{
 		"consul":    consul,
 		"proxy":     object{"nodeName": proxy.NodeName, "id": proxy.ID, "namespace": proxy.Namespace, "partition": proxy.Partition},
 		"xdsServer": object{"bindAddress": config.XDSServer.BindAddress},
-		"envoy":     object{"readyBindAddress": config.Envoy.ReadyBindAddress, "readyBindPort": config.Envoy.ReadyBindPort},
+		"envoy":     envoy,
 		"logging":   object{"logLevel": config.Logging.LogLevel},
 	}
 	if dns := config.DNSServer; dns.BindPort > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/consul/sdk/iptables"
 
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/registration"
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
@@ -47,6 +48,41 @@ func TestMeshInit_ServersForDataplane(t *testing.T) {
 		text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile))
 		if err != nil || !strings.Contains(string(text), strings.Replace(tc.want, "DIR", w.Dir, 1)) {
 			t.Errorf("%s: %s, %v", tc.name, text, err)
+		}
+	}
+}
+
+func TestSetup_EnvoyWorkersByTaskSize(t *testing.T) {
+	for _, tc := range []struct {
+		metadata string
+		want     int
+	}{
+		{metadata: `{"Limits":{"CPU":0.25,"Memory":512}}`, want: 1},
+		{metadata: `{"Limits":{"CPU":1,"Memory":2048}}`, want: 1},
+		{metadata: `{"Limits":{"CPU":1.5,"Memory":0}}`, want: 2},
+		{metadata: `{"Limits":{"CPU":0,"Memory":512}}`, want: 2},
+		{metadata: `{"Containers":[{"Limits":{"CPU":0.5}}]}`, want: 2},
+	} {
+		w := tasktest.New(t)
+		s := newSetup(t, w.TaskEnv(w.DataplaneConfig("")))
+		var sidecar dataplane.Embedded
+		if err := json.Unmarshal([]byte(tc.metadata), s.Task); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(s.ConfigureEmbedded(t.Context(), &sidecar), s.writeDataplane(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if got := sidecar.Config.Envoy.Concurrency; got != tc.want {
+			t.Errorf("%s: a sidecar's Envoy has %d workers, want %d", tc.metadata, got, tc.want)
+		}
+
+		fromFile := dataplane.Defaults()
+		text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile))
+		if err := errors.Join(err, json.Unmarshal(text, fromFile)); err != nil {
+			t.Fatal(err)
+		}
+		if got := fromFile.Envoy.Concurrency; got != tc.want {
+			t.Errorf("%s: a dataplane's Envoy has %d workers, want %d", tc.metadata, got, tc.want)
 		}
 	}
 }

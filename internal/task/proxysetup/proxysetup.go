@@ -41,6 +41,10 @@ func (s *Setup) dataplaneConfig() *dataplane.Config {
 	config.Proxy = dataplane.Instance{NodeName: s.proxy.Node, ID: service.ID, Namespace: service.Namespace, Partition: s.proxy.Partition}
 	config.Envoy.ReadyBindAddress = "127.0.0.1"
 	config.Envoy.ReadyBindPort = s.Config.ReadyPort()
+	// A second worker gets no further CPU time in such a task, and makes each call more expensive. See decision 121.
+	if cpu := s.Task.Limits.CPU; cpu > 0 && cpu <= 1 {
+		config.Envoy.Concurrency = 1
+	}
 	config.Logging.LogLevel = s.Config.LogLevel
 
 	config.Names = dataplane.Names{Ports: s.Config.Names.Ports, HostsFile: s.host.hosts, Task: s.Task.ID()}
