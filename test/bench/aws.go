@@ -31,7 +31,7 @@ func (f *fleet) startAWS() (err error) {
 	for _, s := range append([]*service{{name: callerName}, {name: calleeName}}, f.services...) {
 		account.Roles = append(account.Roles, awslocal.DemoServiceRole(s.name, s.name))
 	}
-	pairs := slices.Concat(meshPairs, []meshPair{baselinePair, reusePair}, allPathsServices(), allSidecarCaseServices(), allNamePairs())
+	pairs := slices.Concat(meshPairs[1:], proxyPairs, allPathsServices(), allSidecarCaseServices(), allNamePairs())
 	for _, p := range pairs {
 		account.Roles = append(account.Roles, awslocal.DemoServiceRole(p.caller(), p.caller()), awslocal.DemoServiceRole(p.callee(), p.callee()))
 	}

@@ -31,6 +31,7 @@ type meshPair struct {
 	envoy     bool
 	baseline  bool   // see realSpec
 	sidecar   bool   // see realSpec
+	large     bool   // see realSpec
 	reuse     bool   // both have reuse_connections
 	reference string // the path to compare with
 }
@@ -232,14 +233,14 @@ func (f *fleet) startMeshPair(p meshPair, app, namePort int) (paths []callPath, 
 		config = object{envoyconfig.ReuseKey: true}
 	}
 	callee, err := f.runReal(realSpec{
-		service: p.callee(), envoy: envoy, app: app, sidecar: p.sidecar, baseline: p.baseline, proxyConfig: config,
+		service: p.callee(), envoy: envoy, app: app, sidecar: p.sidecar, large: p.large, baseline: p.baseline, proxyConfig: config,
 	})
 	if err != nil {
 		return nil, err
 	}
 	caller, err := f.runReal(realSpec{
 		service: p.caller(), upstreams: []string{p.callee()}, envoy: envoy, flags: []string{"-name-port", fmt.Sprint(namePort)},
-		sidecar: p.sidecar, baseline: p.baseline, proxyConfig: config,
+		sidecar: p.sidecar, large: p.large, baseline: p.baseline, proxyConfig: config,
 	})
 	if err != nil {
 		return nil, err

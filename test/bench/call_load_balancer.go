@@ -65,5 +65,5 @@ func (f *fleet) measureLoadBalancer() error {
 }
 
 func loadBalancerTable(b *build) string {
-	return comparisonTable(b, loadBalancerFigure, sidecarRelay, []string{oneHAProxy})
+	return comparisonTable(b, loadBalancerFigure, callLoads, sidecarRelay, []string{oneHAProxy})
 }

@@ -101,13 +101,13 @@ func TestProxyTable_Ratios(t *testing.T) {
 	b := &build{name: "new", results: results{}}
 	figures := map[string]float64{direct: 40, haproxyPair: 160, haproxyPair + oneThread: 140, "built-in": 120, baselinePair.label: 240}
 	for path, micros := range figures {
-		for _, load := range callLoads {
+		for _, load := range proxyLoads {
 			b.results[figure{proxyFigure(path, load), smallFleet}] = []float64{micros}
 		}
 	}
-	const want = `| built-in | 80 µs | 120 µs | 120 µs | 120 µs |
-| against HAProxy | 0.80 × 100 µs | 0.86 × 140 µs | 0.86 × 140 µs | 0.86 × 140 µs |
-| against the baseline | 0.40 × 200 µs | 0.50 × 240 µs | 0.50 × 240 µs | 0.50 × 240 µs |
+	const want = `| built-in | 80 µs | 120 µs | 120 µs | 120 µs | 120 µs | 120 µs | 120 µs |
+| against HAProxy | 0.80 × 100 µs | 0.86 × 140 µs | 0.86 × 140 µs | 0.86 × 140 µs | 0.86 × 140 µs | 0.86 × 140 µs | 0.86 × 140 µs |
+| against the baseline | 0.40 × 200 µs | 0.50 × 240 µs | 0.50 × 240 µs | 0.50 × 240 µs | 0.50 × 240 µs | 0.50 × 240 µs | 0.50 × 240 µs |
 `
 	if got := proxyTable(b); !strings.HasSuffix(got, want) {
 		t.Errorf("proxyTable() =\n%swant the rows\n%s", got, want)

@@ -46,6 +46,7 @@ type realSpec struct {
 	flags     []string // of lictor task-definition
 	app       int      // the port of an application that runs already; 0 starts an echo server
 	sidecar   bool     // consul-ecs sidecar replaces the containers of the kind dataplane
+	large     bool     // the task has two vCPUs instead of a quarter, which limits nothing here
 	baseline  bool     // the task has the programs of -against
 
 	proxyConfig      object // further keys of the proxy's Config
@@ -161,8 +162,12 @@ func (t *realTask) stop() {
 }
 
 func (f *fleet) taskDefinition(spec realSpec, port int) (*taskdef.Definition, error) {
+	cpu, memory := "256", "512"
+	if spec.large {
+		cpu, memory = "2048", "4096"
+	}
 	input, err := json.Marshal(object{
-		"family": spec.service, "cpu": "256", "memory": "512", "networkMode": "awsvpc",
+		"family": spec.service, "cpu": cpu, "memory": memory, "networkMode": "awsvpc",
 		"taskRoleArn": rolePath + spec.service, "executionRoleArn": "arn:aws:iam::" + awslocal.DemoAccount + ":role/execution",
 		"containerDefinitions": []object{{
 			"name": appContainer, "image": "app", "command": []string{"sleep", "infinity"}, "portMappings": []object{{"containerPort": port}},
