@@ -28,7 +28,7 @@ const (
 func (f *fleet) startAWS() (err error) {
 	fixture := awslocal.Demo()
 	account := &fixture.Accounts[0]
-	for _, s := range append([]*service{{name: callerName}, {name: calleeName}}, f.services...) {
+	for _, s := range slices.Concat([]*service{{name: callerName}, {name: calleeName}}, f.services, teamServices()) {
 		account.Roles = append(account.Roles, awslocal.DemoServiceRole(s.name, s.name))
 	}
 	pairs := slices.Concat(meshPairs[1:], proxyPairs, allPathsServices(), allSidecarCaseServices(), allNamePairs())

@@ -8,6 +8,7 @@
 //	go run ./test/bench -only names -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only against -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only paths -envoy ENVOY -against COMMIT
+//	go run ./test/bench -only waits -against COMMIT
 //	go run ./test/bench -only large,failover      # fails after an election or a failed call
 //	go run ./test/bench -only all -n 200 -plot cost.svg
 package main

@@ -30,6 +30,7 @@ var phases = []phase{
 	{name: "fleet", help: "deployments and real tasks among -n tasks", size: fleetSize, run: (*fleet).measureAll},
 	{name: "sidecars", help: "start and replace -n real sidecars; 100 need a core", size: fleetSize, run: (*fleet).checkSidecars},
 	{name: "outage", help: "-n tasks report failing paths", size: fleetSize, once: true, run: (*fleet).measureOutage},
+	{name: "waits", help: "a first call, apply, doctor and the map, with 40 and 400 services", size: smallSize, run: (*fleet).measureWaits},
 	{name: "large", help: "start and replace -large tasks without an election or a failed call", size: largeSize, run: (*fleet).checkLarge},
 	{name: "failover", help: "the same, and kill the leader during each", size: largeSize, once: true, run: (*fleet).checkFailover},
 }

@@ -29,12 +29,14 @@ func cpuTime(pid int) time.Duration {
 }
 
 // privateMemory returns RssAnon in bytes, 0 after the exit. It leaves out the executable, which the kernel can reclaim.
-func privateMemory(pid int) int64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, value, _ := strings.Cut(string(status), "\nRssAnon:")
-	var kib int64
-	_, _ = fmt.Sscan(value, &kib)
-	return kib << 10
+func privateMemory(pid int) int64 { return procValue(pid, "status", "RssAnon") << 10 }
+
+// procValue returns the number after a key in a file of a process, 0 after its exit.
+func procValue(pid int, file, key string) (n int64) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	_, value, _ := strings.Cut(string(text), "\n"+key+":")
+	_, _ = fmt.Sscan(value, &n)
+	return n
 }
 
 // children returns the child processes of a process.

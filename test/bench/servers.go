@@ -35,6 +35,7 @@ const serverSettings = `bind_addr = %[1]q
 client_addr = %[1]q
 ports { https = %d grpc_tls = %d server = %d serf_lan = %d http = -1 grpc = -1 serf_wan = -1 dns = -1 }
 enable_debug = true
+ui_config { enabled = true }
 telemetry { prometheus_retention_time = "1h" }
 audit {
   enabled = true
@@ -219,6 +220,14 @@ func (c *servers) elections() (n int) {
 func (c *servers) cpuTime() (sum time.Duration) {
 	for _, s := range c.all {
 		sum += cpuTime(s.process().Cmd.Process.Pid)
+	}
+	return sum
+}
+
+// written returns the bytes that the servers have written to connections and files.
+func (c *servers) written() (sum int64) {
+	for _, s := range c.all {
+		sum += procValue(s.process().Cmd.Process.Pid, "io", "wchar")
 	}
 	return sum
 }

@@ -65,7 +65,7 @@ func (o *options) rows() []row {
 	taskMemory := func(proxy string) func(results) []float64 {
 		return figures(smallFleet, proxy+".memory.0", proxy+".memory.100", proxy+".memory.1000")
 	}
-	return []row{
+	return append([]row{
 		{"servers' CPU for a replaced real task", "ms", figures(o.tasks, "real.cpu")},
 		{"for a simulated task" + sizes, "ms", bySize("ordinary.cpu")},
 		{"for a task of the common service", "ms", figures(o.tasks, "common.cpu")},
@@ -93,7 +93,7 @@ func (o *options) rows() []row {
 		{"leader's peak memory with sidecars", "MiB", figures(o.tasks, "sidecars.memory")},
 		{"servers' CPU while all tasks report failing paths", "ms/s", figures(o.tasks, "outage.cpu")},
 		{"leader's peak memory with those", "MiB", figures(o.tasks, "outage.memory")},
-	}
+	}, waitRows()...)
 }
 
 // table returns the rows that were measured, in Markdown. With two builds it has the ratio of the first to the second.
