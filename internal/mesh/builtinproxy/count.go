@@ -102,15 +102,16 @@ const abandonInterval = 500 * time.Millisecond
 // watchClient counts a failure as soon as a client gives up, which can be long before the timeout for connecting. It sets counted
 // then, and ends with stop.
 func (u *upstream) watchClient(client net.Conn, counted *atomic.Bool) (stop func()) {
-	stopped := make(chan struct{})
+	var stopped atomic.Bool
 	established := u.established.Load()
-	timer := time.AfterFunc(abandonInterval, func() {
-		for !sockets.PeerClosed(client) {
-			select {
-			case <-stopped:
-				return
-			case <-time.After(abandonInterval):
-			}
+	var check func() // does not wait, since Go keeps half a kilobyte for each goroutine that a burst has had
+	check = func() {
+		if stopped.Load() {
+			return
+		}
+		if !sockets.PeerClosed(client) {
+			time.AfterFunc(abandonInterval, check)
+			return
 		}
 		cause := callstats.Unreachable
 		if u.established.Load() != established { // a proxy is short of CPU, and the network works
@@ -119,10 +120,11 @@ func (u *upstream) watchClient(client net.Conn, counted *atomic.Bool) (stop func
 		if !counted.Swap(true) {
 			u.countFailure(u.destination, cause)
 		}
-	})
+	}
+	timer := time.AfterFunc(abandonInterval, check)
 	return func() {
 		timer.Stop()
-		close(stopped)
+		stopped.Store(true)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/ownstack"
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
@@ -49,11 +48,9 @@ func (c *openConn) counters() *proxymetrics.Traffic {
 	return c.traffic
 }
 
-// relayOpened relays the connection that open returns, unless that is nil. open runs on its own stack: with the TLS handshake
-// it needs several times the stack of the relay, which lasts as long as the connection.
-func (p *Proxy) relayOpened(ctx context.Context, open func() *openConn) {
-	var c *openConn
-	if ownstack.Run(func() { c = open() }); c == nil {
+// relayOpened relays a connection, unless that is nil.
+func (p *Proxy) relayOpened(ctx context.Context, c *openConn) {
+	if c == nil {
 		return
 	}
 	defer p.trackActivity(c)()

@@ -90,7 +90,10 @@ func (in *public) serve(ctx context.Context, remote *reuse.Conn) (admitted bool)
 		remote.Abort()
 	}}
 	defer in.proxy.connections.add(conn)()
-	in.proxy.relayOpened(ctx, func() *openConn { return in.open(ctx, remote, conn) })
+	var opened *openConn
+	// The TLS handshake needs several times the stack of the relay, which lasts as long as the connection.
+	ownstack.Run(func() { opened = in.open(ctx, remote, conn) })
+	in.proxy.relayOpened(ctx, opened)
 	return true
 }
 

@@ -101,7 +101,7 @@ func (u *upstream) serve(ctx context.Context, limit *connectionLimit, conn net.C
 		cancel()
 		local.Abort()
 	}})()
-	u.proxy.relayOpened(ctx, func() *openConn { return u.open(local, remote) })
+	u.proxy.relayOpened(ctx, u.open(local, remote))
 }
 
 // open connects to an instance. If that fails, it resets the local connection and returns nil.
