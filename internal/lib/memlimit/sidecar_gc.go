@@ -33,25 +33,21 @@ func followAllocations() {
 	release := time.Tick(releaseInterval)
 	for {
 		var recheck <-chan time.Time // an idle process has no collections
-		if current != SidecarGCPercent {
+		if tuner.busy {
 			recheck = time.After(time.Second)
 		}
+		due := tuner.busy
 		select {
 		case <-nextCollection():
 		case <-recheck:
 		case <-release:
-			if !tuner.busy {
-				debug.FreeOSMemory()
-			}
+			due = true
 		}
-
-		next := tuner.percent(time.Now(), readHeap())
-		if next == current {
-			continue
+		if next := tuner.percent(time.Now(), readHeap()); next != current {
+			current = next
+			debug.SetGCPercent(next)
 		}
-		current = next
-		debug.SetGCPercent(next)
-		if !tuner.busy {
+		if due && !tuner.busy {
 			debug.FreeOSMemory()
 		}
 	}
