@@ -221,7 +221,7 @@ func (r *factReader) proxy(service configentry.Service, i *catalog.Instance, sub
 	}
 	checks, err := r.tx.InstanceChecks(nil, i)
 	r.check(err)
-	p.Healthy = !slices.ContainsFunc(checks, isCritical)
+	p.Healthy = !slices.ContainsFunc(checks, func(c *catalog.Check) bool { return c.Status == catalog.Critical })
 	p.Stopping = !p.Healthy && r.isStopping(i)
 	p.Draining, err = r.tx.IsStopping(i)
 	r.check(err)

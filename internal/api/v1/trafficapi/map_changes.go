@@ -19,7 +19,7 @@ func hasMajorChange(tx *state.Tx, s tenancy.Scope, after uint64) (bool, error) {
 		return false, err
 	}
 	for _, c := range failing {
-		if c.ModifyIndex <= after || !isCritical(c) {
+		if c.ModifyIndex <= after {
 			continue
 		}
 		if c.ServiceID == "" {
@@ -39,11 +39,9 @@ func hasHealthyInstance(tx *state.Tx, s tenancy.Scope, service string) (bool, er
 	}
 	for _, i := range instances {
 		checks, err := tx.InstanceChecks(nil, i)
-		if err != nil || !slices.ContainsFunc(checks, isCritical) {
+		if err != nil || !slices.ContainsFunc(checks, func(c *catalog.Check) bool { return c.Status != catalog.Passing }) {
 			return err == nil, err
 		}
 	}
 	return false, nil
 }
-
-func isCritical(c *catalog.Check) bool { return c.Status == catalog.Critical }

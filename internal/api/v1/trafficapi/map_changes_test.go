@@ -23,6 +23,7 @@ func TestServiceMap_MajorChanges(t *testing.T) {
 		{name: "a task starts", change: task{"n3", "web", catalog.Critical}},
 		{name: "one of two tasks fails", change: task{"n1", "web", catalog.Critical}},
 		{name: "the last task fails", change: task{"n1", "db", catalog.Critical}, wantEarly: true},
+		{name: "the last task has a warning", change: task{"n1", "db", catalog.Warning}, wantEarly: true},
 		{name: "a service is new", change: task{"n1", "mail", catalog.Passing}, wantEarly: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
