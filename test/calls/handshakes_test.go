@@ -83,10 +83,18 @@ func TestHandshakes_Burst(t *testing.T) {
 }
 
 // startEmptyApp starts a task whose application costs it no CPU time.
-func startEmptyApp(t *testing.T, system *harness.System, service string, edit func(*ecs.RegisterTaskDefinitionInput)) {
+func startEmptyApp(t *testing.T, system *harness.System, service string, edit editDefinition) *harness.Task {
+	return startApp(t, system, service, edit, func(http.ResponseWriter, *http.Request) {})
+}
+
+type editDefinition = func(*ecs.RegisterTaskDefinitionInput)
+
+// startApp starts a task whose application runs in the test's process.
+func startApp(t *testing.T, system *harness.System, service string, edit editDefinition, handle http.HandlerFunc) *harness.Task {
 	spec := harness.ServiceSpec{Name: service, Port: appPort, Command: placeholder, Flags: proxy{}.flags(), EditDefinition: edit}
-	l := system.Run(t, system.Register(t, spec)).Listen(t, fmt.Sprint("0.0.0.0:", appPort))
-	go http.Serve(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	task := system.Run(t, system.Register(t, spec))
+	go http.Serve(task.Listen(t, fmt.Sprint("0.0.0.0:", appPort)), handle)
+	return task
 }
 
 // connectionCall makes a call on a new connection.

@@ -3,7 +3,11 @@
 package calls
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,6 +44,93 @@ func TestReuse_ColdBurst(t *testing.T) {
 	t.Logf("REPORT: %d of %d calls have failed, in %v", failed.Load(), calls, time.Since(began).Round(time.Millisecond))
 	if failed.Load() > 0 {
 		t.Error("want none")
+	}
+}
+
+// The rule is like a security group's: it drops new connections, and lets open ones continue.
+func TestReuse_ClosedFirewall(t *testing.T) {
+	tier.In(t, "release:reuse")
+	harness.Need(t, "iptables")
+	system := newSystem(t, harness.Config{})
+	targets := []*target{{name: "api", protocol: "tcp"}}
+	publish(t, system, targets)
+	called := startEmptyApp(t, system, "api", nil)
+	caller := launchCaller(t, system, proxy{name: "web"}, round{upstreams: true}, targets)
+	call := newConnectionCall(t, []*harness.Task{caller}, 0)
+	call.capacity() // for new links
+
+	iptables(t, called, "-A INPUT -p tcp --dport 20000 --syn -j DROP")
+	const limit, observed = 35 * time.Second, 45 * time.Second
+	closed := time.Now()
+	var lastPassed time.Duration
+	for tick := time.Tick(100 * time.Millisecond); time.Since(closed) < observed; <-tick {
+		if call(time.Second) == nil {
+			lastPassed = time.Since(closed)
+		}
+	}
+	t.Logf("REPORT: the last call has passed %v after the firewall was closed", lastPassed.Round(time.Millisecond))
+	if lastPassed == 0 || lastPassed > limit {
+		t.Errorf("want calls on the open links, and none after %v", limit)
+	}
+}
+
+// Large bodies in both directions make each link's TLS buffer grow.
+func TestReuse_MemoryAfterBurst(t *testing.T) {
+	tier.In(t, "release:reuse")
+	const calls, limitKiB, after = 1000, 5 << 10, time.Minute
+	system := newSystem(t, harness.Config{})
+	targets := []*target{{name: "api", protocol: "tcp"}}
+	publish(t, system, targets)
+	body := make([]byte, 32<<10)
+	var together sync.WaitGroup
+	together.Add(calls)
+	called := startApp(t, system, "api", nil, func(w http.ResponseWriter, r *http.Request) {
+		if n, _ := io.Copy(io.Discard, r.Body); n > 0 {
+			together.Done()
+			together.Wait()
+			_, _ = w.Write(body)
+		}
+	})
+	caller := launchCaller(t, system, proxy{name: "web"}, round{upstreams: true, limitCallers: true}, targets)
+	newConnectionCall(t, []*harness.Task{caller}, 0).capacity()
+	memory := func() (kib [2]int) {
+		for i, task := range []*harness.Task{caller, called} {
+			pids, err := task.PIDs(t.Context(), harness.SidecarContainer)
+			harness.Must(t, err)
+			kib[i] = processFigure(t, slices.Min(pids), "RssAnon")
+		}
+		return kib
+	}
+	<-time.After(after) // their rest is that after ordinary calls, without links or garbage
+	rest := memory()
+
+	client := http.Client{Transport: &http.Transport{DialContext: caller.DialContext, DisableKeepAlives: true}, Timeout: hangTimeout}
+	var clients sync.WaitGroup
+	for range calls {
+		clients.Go(func() {
+			response, err := client.Post(fmt.Sprint("http://127.0.0.1:", firstUpstream), "", bytes.NewReader(body))
+			if err == nil {
+				defer response.Body.Close()
+				_, err = io.Copy(io.Discard, response.Body)
+			}
+			if err != nil {
+				t.Errorf("a call has failed: %v", err)
+			}
+		})
+	}
+	clients.Wait()
+	peak := memory()
+	<-time.After(after / 6)
+	withLinks := memory()
+	<-time.After(after - after/6)
+	last := memory()
+
+	for i, side := range []string{"caller", "called sidecar"} {
+		t.Logf("REPORT: the %s has %d KiB at rest, %d after the burst, %d with idle links, and %d after %v",
+			side, rest[i], peak[i], withLinks[i], last[i], after)
+		if last[i] > rest[i]+limitKiB {
+			t.Errorf("the %s: want at most %d KiB above its rest", side, limitKiB)
+		}
 	}
 }
 
