@@ -47,7 +47,8 @@ func nameFigure(path string, load callLoad) string { return "names." + path + ".
 // in their definitions and no settings for Envoy.
 func namePairs(protocol string) []meshPair {
 	own := meshPair{
-		label: "Envoy, " + protocol, id: "names-" + protocol, protocol: protocol, envoy: true, sidecar: true, reference: "bare Envoy, " + protocol,
+		label: "Envoy, " + protocol, id: "names-" + protocol, reference: "bare Envoy, " + protocol,
+		protocol: protocol, envoy: true, sidecar: true,
 	}
 	baseline := own
 	baseline.label += ", baseline"

@@ -113,3 +113,16 @@ func TestProxyTable_Ratios(t *testing.T) {
 		t.Errorf("proxyTable() =\n%swant the rows\n%s", got, want)
 	}
 }
+
+func TestNamesTable_RatiosToCheaperReference(t *testing.T) {
+	tier.In(t, "release:benchmarks")
+	b := &build{name: "new", results: results{}}
+	figures := map[string]float64{bareTCP: 60, bareTCP + oneThread: 50, "Envoy, tcp" + byName: 80, "Envoy, tcp, baseline" + byName: 95}
+	for path, micros := range figures {
+		b.results[figure{nameFigure(path, wrkLoads[0]), smallFleet}] = []float64{micros}
+	}
+	const want = "| tcp: a call | 50 µs | 80 µs (1.60 ×) | 95 µs (1.90 ×) |\n"
+	if got := namesTable(b); !strings.HasSuffix(got, want) {
+		t.Errorf("namesTable() =\n%swant the row\n%s", got, want)
+	}
+}
