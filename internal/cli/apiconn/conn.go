@@ -121,6 +121,11 @@ func (c *Conn) wrapTransport(env *command.Env, config *api.Config) {
 
 // Config returns the configuration of an API client. Without a token from Secret it has that of lictor login, if any.
 func (c *Conn) Config(env *command.Env) (*api.Config, error) {
+	return c.ConfigWithin(context.Background(), env)
+}
+
+// ConfigWithin is Config with a limit for asking the servers whether they know the login.
+func (c *Conn) ConfigWithin(ctx context.Context, env *command.Env) (*api.Config, error) {
 	config, err := c.AddressConfig(env)
 	if err != nil {
 		return nil, err
@@ -129,7 +134,7 @@ func (c *Conn) Config(env *command.Env) (*api.Config, error) {
 		return nil, err
 	}
 	if config.Token = cmp.Or(config.Token, c.loginToken); config.Token == "" {
-		if err = logins.Apply(env.Getenv, config); config.Token != "" {
+		if err = logins.Apply(ctx, env.Getenv, config); config.Token != "" {
 			c.loginToken = config.Token
 		}
 	}

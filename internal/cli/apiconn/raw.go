@@ -76,7 +76,7 @@ func readBody(res *http.Response) ([]byte, error) {
 }
 
 func (c *Conn) do(ctx context.Context, env *command.Env, in Call) (*http.Response, error) {
-	config, err := c.Config(env)
+	config, err := c.ConfigWithin(ctx, env)
 	if err == nil {
 		_, err = apiclient.Open(config) // sets the HTTP client and the address of a Unix socket in config
 	}

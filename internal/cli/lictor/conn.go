@@ -3,6 +3,7 @@
 package lictor
 
 import (
+	"context"
 	"flag"
 	"fmt"
 
@@ -49,7 +50,7 @@ func (c *Conn) Override(config *api.Config) {
 func (c *Conn) Open(env *command.Env) (*api.Client, error) {
 	config := aclsetup.Config()
 	c.Override(config)
-	if err := logins.Apply(textfile.Getenv, config); err != nil {
+	if err := logins.Apply(context.Background(), textfile.Getenv, config); err != nil {
 		return nil, err
 	}
 	client, err := apiclient.Open(config)

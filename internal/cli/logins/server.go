@@ -138,7 +138,7 @@ func Lookup(getenv func(string) string, config *api.Config) *Login {
 
 // Apply gives a config without a token the one of the stored login, if there is one. A login that has ended is an error:
 // without a token, lists would seem to be empty.
-func Apply(getenv func(string) string, config *api.Config) error {
+func Apply(ctx context.Context, getenv func(string) string, config *api.Config) error {
 	if config.Token != "" || config.TokenFile != "" {
 		return nil
 	}
@@ -154,7 +154,7 @@ func Apply(getenv func(string) string, config *api.Config) error {
 	if err != nil {
 		return err
 	}
-	known, err := server.Knows(context.Background(), l)
+	known, err := server.Knows(ctx, l)
 	if err != nil {
 		return err
 	}

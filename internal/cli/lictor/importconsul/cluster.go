@@ -70,7 +70,7 @@ func openOld(address, tokenFile, caFile string) (*cluster, error) {
 func openNew(env *command.Env, conn *lictor.Conn) (*cluster, error) {
 	config := aclsetup.Config()
 	conn.Override(config)
-	if err := logins.Apply(textfile.Getenv, config); err != nil {
+	if err := logins.Apply(context.Background(), textfile.Getenv, config); err != nil {
 		return nil, err
 	}
 	if _, err := apiclient.Open(config); err != nil { // splits the address, and reads the files

@@ -182,11 +182,12 @@ func (o *options) start(ctx context.Context, env *command.Env, s *session, hasPr
 // prepareLogin reads the settings and the credentials, and returns the part of the login that waits for the servers.
 func (o *options) prepareLogin(ctx context.Context, env *command.Env, s *session) (logIn func(context.Context) error, err error) {
 	if o.relays(env) {
-		if s.person, err = o.findPerson(env); err != nil {
-			return nil, err
-		}
-		s.caller = s.person.caller
-		return func(context.Context) error { return nil }, nil
+		return func(ctx context.Context) (err error) {
+			if s.person, err = o.findPerson(ctx, env); err == nil {
+				s.caller = s.person.caller
+			}
+			return err
+		}, nil
 	}
 
 	servers, err := o.findServers(env)

@@ -39,13 +39,16 @@ func (o *options) relays(env *command.Env) bool {
 }
 
 // findPerson returns the login that the other commands would use.
-func (o *options) findPerson(env *command.Env) (*person, error) {
+func (o *options) findPerson(ctx context.Context, env *command.Env) (*person, error) {
 	if o.file != "" || o.settings.ServerID != "" || o.aws.Profile != "" || o.aws.Region != "" {
 		return nil, command.UsageErrorf("-config, -server-id, -profile and -region are for the login of a machine. Calls through the " +
 			"servers use your own login: pass these flags to lictor connect or lictor login")
 	}
 	p := &person{env: env, conn: o.settings.conn()}
-	config, err := p.conn.Config(env)
+	config, err := p.conn.ConfigWithin(ctx, env)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, errors.New("the servers have not responded within -timeout. They are unreachable, frozen or overloaded: run lictor doctor")
+	}
 	if err != nil {
 		return nil, err
 	}
