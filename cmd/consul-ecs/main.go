@@ -20,9 +20,6 @@ func main() {
 		// ECS starts these every few seconds. Handlers for all signals and a memory limit would cost more than the check.
 		os.Exit(command.Run(context.Background(), command.OSEnv(), task.Root(), args))
 	}
-	if len(args) > 0 && (args[0] == "dataplane" || args[0] == "sidecar") { // its memory grows with the connections of the task (decision 42)
-		memlimit.TuneSidecarGC()
-	}
 	memlimit.SetFromCgroup()
 	os.Exit(task.Main(context.Background(), args))
 }

@@ -6,11 +6,10 @@ import (
 	"os"
 
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/memlimit"
 )
 
 func main() {
 	memlimit.SetFromCgroup()
-	os.Exit(command.Run(context.Background(), command.OSEnv(), consul.Root(), os.Args[1:]))
+	os.Exit(consul.Main(context.Background(), os.Args[1:]))
 }

@@ -47,7 +47,7 @@ func main() {
 func run(name string, args []string) int {
 	switch name {
 	case "consul":
-		return command.Run(context.Background(), command.OSEnv(), consul.Root(), args)
+		return consul.Main(context.Background(), args)
 	case "consul-ecs":
 		return task.Main(context.Background(), args)
 	default:

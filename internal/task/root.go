@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/memlimit"
 	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/task/clientagent"
 	"github.com/lictor/lictor/internal/task/controller"
@@ -41,6 +42,9 @@ func Main(ctx context.Context, args []string) int {
 		return command.Run(ctx, env, Root(), args)
 	}
 
+	if args[0] == "dataplane" || args[0] == "sidecar" { // its memory grows with the connections of the task (decision 42)
+		memlimit.TuneSidecarGC()
+	}
 	stdout, stderr := logqueue.New(env.Out), logqueue.New(env.Err)
 	env.Out, env.Err = stdout, stderr
 	log.SetOutput(stderr) // for net/http

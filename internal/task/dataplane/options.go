@@ -75,7 +75,7 @@ func (c *Config) options() []option {
 			"`address` of the proxy's readiness endpoint"},
 		{"envoy-ready-bind-port", "DP_ENVOY_READY_BIND_PORT", &c.Envoy.ReadyBindPort,
 			"`port` of the proxy's readiness endpoint; 0 disables it"},
-		{"envoy-concurrency", "DP_ENVOY_CONCURRENCY", &c.Envoy.Concurrency, "number of Envoy worker `threads`; with 1, this program uses one too"},
+		{"envoy-concurrency", "DP_ENVOY_CONCURRENCY", &c.Envoy.Concurrency, "number of Envoy worker `threads`; 1 also limits this program"},
 		{"envoy-drain-time-seconds", "DP_ENVOY_DRAIN_TIME", &c.Envoy.DrainTimeSeconds, "`seconds` that Envoy takes to drain connections"},
 		{"envoy-drain-strategy", "DP_ENVOY_DRAIN_STRATEGY", &c.Envoy.DrainStrategy, "Envoy's drain `strategy`: immediate or gradual"},
 		{"shutdown-drain-listeners", "DP_SHUTDOWN_DRAIN_LISTENERS", &c.Envoy.ShutdownDrainListenersEnabled,
