@@ -29,8 +29,8 @@ var proxyLoads = append(slices.Clip(callLoads),
 	callLoad{name: "medium", heading: "16 KiB, 64 clients", file: mediumFile, flags: []string{"-c64"}},
 	callLoad{name: "one-new", heading: "new, 1 client", file: smallFile, flags: []string{"-c1", "-H", "Connection: close"}, warmUp: true},
 	callLoad{
-		name: "medium-new", heading: "new, 16 KiB, 64 clients", file: mediumFile, warmUp: true,
-		flags: []string{"-c64", "-H", "Connection: close"},
+		name: "medium-new", heading: "new, 16 KiB, 16 clients", file: mediumFile, warmUp: true,
+		flags: []string{"-c16", "-H", "Connection: close"},
 	},
 )
 
