@@ -118,7 +118,8 @@ func (c *Collector) connect(config *api.Config, addr, tokenFile string) (*Endpoi
 	if own := c.bootstrapFile(tokenFile); own != "" && config.Token == "" && config.TokenFile == "" {
 		config.TokenFile = own
 	}
-	if err := logins.Apply(context.Background(), textfile.Getenv, config); err != nil && !errors.As(err, new(*url.Error)) { // the checks diagnose those
+	// The checks diagnose errors of the connection.
+	if err := logins.Apply(context.Background(), textfile.Getenv, config); err != nil && !errors.As(err, new(*url.Error)) {
 		return nil, err
 	}
 	if err := apiclient.Read(config); err != nil {
