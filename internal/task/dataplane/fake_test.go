@@ -69,6 +69,7 @@ type cluster struct {
 	life    time.Duration  // validity of leaf certificates
 	names   string         // the response to all DNS queries; "" returns the query
 	delayed string         // the method whose open streams ignore changes
+	onLogin func()         // runs when a token exists, before the response; may be nil
 
 	table []proxycfg.Name // nil for servers of a release without names
 }
@@ -246,6 +247,9 @@ func (s *server) login(r *pbacl.LoginRequest) any {
 		s.logins = append(s.logins, r.BearerToken)
 		secret = fmt.Sprintf("token-%d", len(s.logins))
 		s.tokens[secret] = true
+		if s.onLogin != nil {
+			s.onLogin()
+		}
 	})
 	return &pbacl.LoginResponse{Token: &pbacl.LoginToken{SecretId: secret}}
 }

@@ -99,6 +99,21 @@ func TestDataplane_OutlastsLogout(t *testing.T) {
 	}
 }
 
+// A token that the owner does not get is never logged out.
+func TestLogin_CanceledDuringRequest(t *testing.T) {
+	c := newCluster(t)
+	c.serve()
+	d := c.run(c.start("127.0.0.1", 0), func(*Config) {})
+	d.awaitReady()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c.change(func() { c.onLogin = cancel })
+
+	if got, err := d.token.Replace(ctx, d.token.Secret()); got != "token-2" {
+		t.Errorf("Replace() = %q, %v, want the token that the servers have issued", got.Reveal(), err)
+	}
+}
+
 // The servers may have accepted a login whose response is lost.
 func TestLogin_SignsAgainWithoutResponse(t *testing.T) {
 	resign := func(context.Context, logging.Secret) (logging.Secret, error) { return "new", nil }

@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 )
 
 // fault is how the simulated servers fail.
@@ -108,6 +109,8 @@ func (t *simTask) request(ctx context.Context, name string, apply func() error) 
 type simIssuer struct{ *simTask }
 
 func (i simIssuer) Login(ctx context.Context) (logging.Secret, error) {
+	ctx, end := stopbudget.WithGrace(ctx)
+	defer end()
 	secret := logging.Secret(i.now().String())
 	return secret, i.request(ctx, "a login", func() error {
 		if i.revoked.Load() {
