@@ -10,10 +10,8 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 )
-
-// logoutTimeout outlasts a leader election.
-const logoutTimeout = 10 * time.Second
 
 // snapshotLogin is the block login: the agent gets its ACL token from an auth method.
 type snapshotLogin struct {
@@ -73,7 +71,7 @@ func (l *snapshotLogin) open(ctx context.Context, env *command.Env, b *apiconn.B
 	}
 	s.client, err = b.Open(env)
 	s.logout = func() error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopbudget.Removal)
 		defer cancel()
 		_, err := s.client.ACL().Logout(new(api.WriteOptions).WithContext(ctx))
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/procgroup"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 )
 
 // loginOptions are the flags of lictor login and lictor logout.
@@ -168,17 +169,14 @@ func loggedIn(l *logins.Login) string {
 	return "Logged in: " + label + ", until " + l.ExpirationTime.Local().Format("Mon 15:04 MST") + "."
 }
 
-// proofTimeout ends the wait for frozen servers before a logout. It outlasts a leader election.
-const proofTimeout = 10 * time.Second
-
 // endLogin deletes the token of l if the servers have it.
 func endLogin(ctx context.Context, env *command.Env, server *logins.Server, l *logins.Login, unsaved reportUnsaved,
 ) (known bool, err error) {
-	proofCtx, cancel := context.WithTimeout(ctx, proofTimeout)
+	proofCtx, cancel := context.WithTimeout(ctx, stopbudget.Removal)
 	defer cancel()
 	known, err = server.Knows(proofCtx, l)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return false, fmt.Errorf("the servers have not responded within %v: %w", proofTimeout, err)
+		return false, fmt.Errorf("the servers have not responded within %v: %w", stopbudget.Removal, err)
 	}
 	if err != nil || !known {
 		return false, err
