@@ -16,7 +16,7 @@ const askLeaderTimeout = 2 * time.Second
 // openRelay sets up the relay for people.
 func (s *server) openRelay(a *relayapi.API, backend *operation.Backend) {
 	own, _ := netip.ParseAddr(s.cfg.AdvertiseAddr) // an invalid one is no loopback address
-	a.Backend = backend
+	a.Backend, a.History = backend, &s.calls
 	a.OnLoopback = own.IsLoopback()
 	a.AskLeader = func(ctx context.Context, q taskaddress.Query) (result taskaddress.Result, err error) {
 		ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
@@ -62,6 +63,18 @@ func (s relayStory) call(t *testing.T) {
 		t.Fatalf("SAFETY: %s: %v\nwant 200", curlCommand(personName), result)
 	}
 	s.awaitAudit(t, "developer@example.com", http.StatusOK)
+
+	harness.Await(t, "the call is observed, although Envoy reports no callers", func() error {
+		var list observed.List
+		_, err := s.API.Raw().Query("/v1/connect/intentions/observed", &list, &api.QueryOptions{Token: s.managementToken(t)})
+		isCall := func(c observed.Call) bool {
+			return c.Source.Name == personName && c.Destination.Name == "api" && c.Count > 0
+		}
+		if err == nil && !slices.ContainsFunc(list.Calls, isCall) {
+			return fmt.Errorf("the observed calls are %+v", list.Calls)
+		}
+		return err
+	})
 }
 
 // checkAllowed also shows that the count of attempts has the relay's.

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/taskaddress"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -38,6 +39,8 @@ type API struct {
 	AskLeader func(context.Context, taskaddress.Query) (taskaddress.Result, error)
 	// OnLoopback is set for a server whose own address is a loopback address, so that its tasks run on the same machine.
 	OnLoopback bool
+	// History gets the relayed connections. A person's proxy reports no calls, and Envoy does not report its callers.
+	History *callstats.History
 
 	limits limits
 }
@@ -142,6 +145,7 @@ func (c *Connection) check(ws memdb.WatchSet) error {
 
 // Relay copies data until the connection ends, or is no longer allowed.
 func (c *Connection) Relay(ctx context.Context, client relay.Side) {
+	c.count(1)
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
 	go func() {
@@ -167,7 +171,13 @@ func (c *Connection) watch(ctx context.Context) {
 		next, cancel := context.WithTimeout(ctx, checkInterval)
 		_ = ws.WatchCtx(next) // a change and the timeout lead to the same check
 		cancel()
+		c.count(0)
 	}
+}
+
+// count adds new connections to the observed calls of the pair, and marks it as in use.
+func (c *Connection) count(connections uint64) {
+	c.api.History.Add(callstats.Counts{Source: c.from, Destination: c.to, Made: connections, Last: c.api.Time().UTC()})
 }
 
 func (a *API) isCutOff() bool {

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/relayapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/taskaddress"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -48,7 +49,7 @@ type world struct {
 
 func newWorld(t *testing.T, sidecar netip.AddrPort) *world {
 	w := &world{EntryWorld: apitest.NewEntryWorld(t)}
-	w.relay = &relayapi.API{Backend: w.Backend, OnLoopback: true}
+	w.relay = &relayapi.API{Backend: w.Backend, OnLoopback: true, History: &callstats.History{}}
 	w.person = w.Caller(tenancy.Default, developer)
 	w.request = relayapi.Request{
 		Source: configentry.Service{Name: "developers", Scope: tenancy.Default}, Node: cluster, ID: "api-proxy", Namespace: "default",
@@ -271,6 +272,18 @@ func (w *world) connect(t *testing.T, task net.Listener) (client, sidecar net.Co
 		}
 	}
 	return client, sidecar
+}
+
+// The plan of lictor apply shows the removal of a call only if it was observed.
+func TestRelay_CountsCalls(t *testing.T) {
+	task, taskAt := listen(t)
+	w := newWorld(t, taskAt)
+	w.connect(t, task)
+	w.connect(t, task)
+	got := w.relay.History.Counts()
+	if len(got) != 1 || got[0].Source.Name != "developers" || got[0].Destination.Name != "api" || got[0].Made != 2 || got[0].Last.IsZero() {
+		t.Errorf("Counts() = %+v, want 2 calls from developers to api, with a time", got)
+	}
 }
 
 func TestRelay_EndsWithThePermission(t *testing.T) {
