@@ -168,7 +168,7 @@ var CallerStarved = defineCalls(Definition{
 	What: "Calls from {service} to {count} of its {all} upstreams are slow or get no response in {tasks}. " +
 		"These upstreams serve other callers, or respond in time to what reaches them, so the cause is probably at {service}",
 	Remedy: "check whether the tasks of {service} are short of CPU or memory, and raise that or run more tasks. " +
-		"Otherwise check its deadlines, and the outbound rules of its security groups",
+		"Otherwise check its deadlines, and the security groups of both sides, which lictor doctor reads",
 	ExplainedBy: atSubject(proxyFails...),
 })
 

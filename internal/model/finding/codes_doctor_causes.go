@@ -15,7 +15,10 @@ var (
 	))
 
 	// preventsConnections are the effects of a security group, on the way to the servers or to the proxy of an upstream.
-	preventsConnections = slices.Concat(preventsJoin, []Relation{{Codes: []Code{ProxyUnreachable}, At: ListedCalls}})
+	// Open connections outlast a rule, so a caller that makes new ones can seem to be the only one that fails.
+	preventsConnections = slices.Concat(preventsJoin, []Relation{
+		{Codes: []Code{ProxyUnreachable}, At: ListedCalls}, {Codes: []Code{CallerStarved}, At: ListedCallers},
+	})
 
 	// preventsLogin are the effects of a mistake in a role, which is also the subject of its test login.
 	preventsLogin = slices.Concat(preventsJoin, atSubject(TestLoginDenied, TaskLoginDenied, ProxyTokenInvalid, ProxyTokenLacksPermission))

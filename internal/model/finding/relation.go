@@ -32,6 +32,8 @@ const (
 	Caller
 	// ListedCalls is any subject, if the cause has the caller and the called service of the effect in its field Calls.
 	ListedCalls
+	// ListedCallers is any subject, if the cause has the subject of the effect as a caller in its field Calls.
+	ListedCallers
 	// Anywhere is any subject.
 	Anywhere
 )
@@ -94,6 +96,12 @@ func (p Place) ofCause(f *Finding) (spots []spot) {
 		}
 		return spots
 	}
+	if p == ListedCallers {
+		for _, call := range f.Calls {
+			spots = append(spots, spot{subject: OfService(call.Source).folded()})
+		}
+		return spots
+	}
 	subjects := []Subject{f.Subject.folded()}
 	for _, s := range f.Affects {
 		subjects = append(subjects, OfService(s).folded())
@@ -122,7 +130,7 @@ func (p Place) ofEffect(f *Finding) []spot {
 	switch {
 	case p == Anywhere:
 		return []spot{{}}
-	case p == SameSubject:
+	case p == SameSubject, p == ListedCallers:
 		return []spot{{subject: subject}}
 	case p == SameTask:
 		return f.taskSpots(subject)

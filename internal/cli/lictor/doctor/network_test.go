@@ -168,6 +168,10 @@ func TestDoctor_SecurityGroupExplainsCalls(t *testing.T) {
 		f.Source = configentry.Service{Name: from, Scope: tenancy.Default}
 		found = append(found, f)
 	}
+	for _, name := range []string{"web", "job"} { // the open connections of other callers outlast the rule
+		subject := finding.OfService(configentry.Service{Name: name, Scope: tenancy.Default})
+		found = append(found, finding.New(finding.CallerStarved, subject, finding.Values{"service": name, "count": 2, "all": 2, "tasks": "1 task"}))
+	}
 	s.replaceResponses(map[string]any{
 		"/v1/connect/problems":   finding.CallProblems(found),
 		"/v1/operator/attention": []attentionapi.Concern{{Kind: attentionapi.Calls, Count: len(found), Items: found}},
@@ -176,7 +180,8 @@ func TestDoctor_SecurityGroupExplainsCalls(t *testing.T) {
 	var out strings.Builder
 	command.Run(t.Context(), &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}, Command(), nil)
 	for text, want := range map[string]int{
-		"error    network:": 1, "error    calls:": 1, "calls: job cannot reach api": 1, "web cannot reach api": 1, "api cannot reach web": 1,
+		"error    network:": 1, "error    calls:": 2, "calls: job cannot reach api": 1, "web cannot reach api": 1, "api cannot reach web": 1,
+		"tasks of job are short of CPU": 1, "tasks of web are short of CPU": 0,
 	} {
 		if got := strings.Count(out.String(), text); got != want {
 			t.Errorf("the doctor prints %q %d times, want %d:\n%s", text, got, want, &out)
