@@ -170,7 +170,8 @@ func TestDoctor_SecurityGroupExplainsCalls(t *testing.T) {
 	}
 	for _, name := range []string{"web", "job"} { // the open connections of other callers outlast the rule
 		subject := finding.OfService(configentry.Service{Name: name, Scope: tenancy.Default})
-		found = append(found, finding.New(finding.CallerStarved, subject, finding.Values{"service": name, "count": 2, "all": 2, "tasks": "1 task"}))
+		values := finding.Values{"service": name, "count": 2, "all": 2, "tasks": "1 task"}
+		found = append(found, finding.New(finding.CallerStarved, subject, values))
 	}
 	s.replaceResponses(map[string]any{
 		"/v1/connect/problems":   finding.CallProblems(found),
