@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"embed"
-	"html/template"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/consul/api"
-
-	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Set is the pages of a package, with their templates.
@@ -92,9 +88,6 @@ func (r *Request) Once() *api.QueryOptions { return (&api.QueryOptions{}).WithCo
 // NoUpdates makes the browser keep the page as it is. Call it after the last read.
 func (r *Request) NoUpdates() { r.index.Store(0) }
 
-// Namespace returns the namespace of the page.
-func (r *Request) Namespace() string { return cmp.Or(tenancy.Fold(r.Get("ns")), tenancy.DefaultName) }
-
 // FollowAny blocks until the result of one of several reads has changed. It returns immediately for a new page.
 func (r *Request) FollowAny(reads ...func(*api.QueryOptions) error) error {
 	if r.since == 0 {
@@ -135,41 +128,6 @@ func (r *Request) followOne(ctx context.Context, read func(*api.QueryOptions) er
 func (r *Request) updateIndex(index uint64) {
 	for old := r.index.Load(); index > old && !r.index.CompareAndSwap(old, index); old = r.index.Load() {
 	}
-}
-
-// Get returns a query parameter of the address.
-func (r *Request) Get(name string) string { return r.URL.Query().Get(name) }
-
-// Link returns the address of a page, in the partition and namespace of this page. Pairs are names and values of query
-// parameters; empty values are omitted.
-func (r *Request) Link(page string, pairs ...any) string {
-	q := url.Values{}
-	for _, name := range []string{"partition", "ns"} {
-		q.Set(name, r.Get(name))
-	}
-	for i := 0; i+1 < len(pairs); i += 2 {
-		name, _ := pairs[i].(string)
-		q.Set(name, text(pairs[i+1]))
-	}
-	for name := range q {
-		if q.Get(name) == "" {
-			q.Del(name)
-		}
-	}
-	if len(q) == 0 {
-		return r.ui.base + page
-	}
-	return r.ui.base + page + "?" + q.Encode()
-}
-
-func text(v any) string {
-	switch v := v.(type) {
-	case string:
-		return v
-	case int:
-		return strconv.Itoa(v)
-	}
-	return template.HTMLEscaper(v)
 }
 
 // Accessor returns the accessor ID of the session's token, "" without a login.

@@ -321,7 +321,8 @@ func (l *layout) TokenName() string {
 
 // OwnToken returns the address of the session's token, in the partition and namespace of the token.
 func (l *layout) OwnToken() string {
-	return l.Link("token", "id", l.Accessor(), "partition", l.session.scope.Partition, "ns", l.session.scope.Namespace)
+	own := Service(l.session.scope.Partition, l.session.scope.Namespace, "")
+	return l.Link("token", "id", l.Accessor(), "partition", own.Partition, "ns", own.Namespace)
 }
 
 // ACLs reports whether the UI requires a login.

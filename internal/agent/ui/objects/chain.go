@@ -69,7 +69,7 @@ func describeTarget(r *frame.Request, c *api.CompiledDiscoveryChain, condition, 
 	if place, ok := strings.CutSuffix(t.ID, "."+t.Datacenter); ok {
 		partition = place[strings.LastIndexByte(place, '.')+1:]
 	}
-	step.Name = shortName(r, partition, t.Namespace, t.Service)
+	step.Name = r.ShortName(frame.Service(partition, t.Namespace, t.Service))
 	step.Link = r.Link("service", "name", t.Service, "ns", t.Namespace, "partition", partition)
 	if t.ServiceSubset != "" {
 		step.Note = "subset " + t.ServiceSubset

@@ -121,7 +121,7 @@ func (c *Change) subject(r *frame.Request) (name, link string) {
 	if c.Kind == api.ProxyDefaults || c.Kind == api.MeshConfig {
 		return "all services", ""
 	}
-	return shortName(r, c.Partition, c.Namespace, c.Service), r.Link("service", "name", c.Service, "ns", c.Namespace, "partition", c.Partition)
+	return r.ShortName(frame.Service(c.Partition, c.Namespace, c.Service)), r.Link("service", "name", c.Service, "ns", c.Namespace, "partition", c.Partition)
 }
 
 // Status returns the new status of a check, "" for other changes.

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -51,7 +52,7 @@ func confirmIntention(r *frame.Request, source, destination, action string) erro
 
 // intentionID returns the ID of an intention for addresses: the full names of source and destination.
 func intentionID(i *api.Intention) string {
-	return sourceID(i) + ">" + fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+	return sourceID(i) + ">" + frame.FullName(destinationOf(i))
 }
 
 // IntentionLink returns the name of an intention and the address of its page.
@@ -60,11 +61,15 @@ func IntentionLink(r *frame.Request, i *api.Intention) (name, link string) {
 }
 
 func intentionName(r *frame.Request, i *api.Intention) string {
-	return sourceName(r, i) + " → " + shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName)
+	return sourceName(r, i) + " → " + r.ShortName(destinationOf(i))
 }
 
 func originOf(i *api.Intention) intention.Origin {
 	return intention.Origin{Peer: i.SourcePeer, Group: i.SourceSamenessGroup}
+}
+
+func destinationOf(i *api.Intention) configentry.Service {
+	return frame.Service(i.DestinationPartition, i.DestinationNS, i.DestinationName)
 }
 
 // sourceID returns the full name of an intention's source, with its peer or sameness group.
@@ -72,33 +77,16 @@ func sourceID(i *api.Intention) string {
 	if origin := originOf(i); origin != (intention.Origin{}) {
 		return origin.Join(cmp.Or(i.SourceNS, "default") + "/" + i.SourceName)
 	}
-	return fullName(i.SourcePartition, i.SourceNS, i.SourceName)
+	return frame.FullName(frame.Service(i.SourcePartition, i.SourceNS, i.SourceName))
 }
 
-// sourceName returns the shortName of an intention's source, with its peer and sameness group.
+// sourceName returns the short name of an intention's source, with its peer and sameness group.
 func sourceName(r *frame.Request, i *api.Intention) string {
 	origin, partition := originOf(i), i.SourcePartition
 	if origin != (intention.Origin{}) && partition == "" {
 		partition = r.Get("partition")
 	}
-	return origin.Label(shortName(r, partition, i.SourceNS, i.SourceName))
-}
-
-// fullName returns the name of a service with partition and namespace.
-func fullName(partition, namespace, name string) string {
-	return cmp.Or(partition, "default") + "/" + cmp.Or(namespace, "default") + "/" + name
-}
-
-// shortName returns the shortest name of a service on the current page: with the partition if the page shows another one,
-// and with the namespace if that is not "default".
-func shortName(r *frame.Request, partition, namespace, name string) string {
-	if partition = cmp.Or(partition, "default"); partition != cmp.Or(r.Get("partition"), "default") {
-		return partition + "/" + cmp.Or(namespace, "default") + "/" + name
-	}
-	if namespace = cmp.Or(namespace, "default"); namespace != "default" {
-		return namespace + "/" + name
-	}
-	return name
+	return origin.Label(r.ShortName(frame.Service(partition, i.SourceNS, i.SourceName)))
 }
 
 // listedRules is the number of an intention's permissions in a list.
@@ -132,7 +120,7 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		if i, _, err = r.Client.Connect().IntentionGetExact(source, destination, r.Follow()); i == nil || err != nil {
 			return nil, frame.NamePermission(err, "intention:read", destination)
 		}
-		from, to := sourceName(r, i), shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName)
+		from, to := sourceName(r, i), r.ShortName(destinationOf(i))
 		t.Name, t.Index = from+" → "+to, i.ModifyIndex
 		t.Properties = []property{{"Source", from}, {"Destination", to},
 			{"Precedence", strconv.Itoa(i.Precedence) + " of 9; if several intentions match, the one with the highest precedence applies"},
@@ -165,15 +153,16 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 		if id == "" {
 			origin, source := intention.CutOrigin(value(r, "source"))
 			i.SourcePeer, i.SourceSamenessGroup = origin.Peer, origin.Group
-			i.SourcePartition, i.SourceNS, i.SourceName = parseServiceName(r, source)
+			from, to := r.ParseService(source), r.ParseService(value(r, "destination"))
+			i.SourcePartition, i.SourceNS, i.SourceName = from.Partition, from.Namespace, from.Name
 			if origin != (intention.Origin{}) {
 				if strings.Count(source, "/") > 1 {
 					return frame.Invalid("A source in a peer or a sameness group cannot have a partition.")
 				}
 				i.SourcePartition = ""
 			}
-			i.DestinationPartition, i.DestinationNS, i.DestinationName = parseServiceName(r, value(r, "destination"))
-			destination := fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+			i.DestinationPartition, i.DestinationNS, i.DestinationName = to.Partition, to.Namespace, to.Name
+			destination := frame.FullName(destinationOf(i))
 			if there, _, err := connect.IntentionGetExact(sourceID(i), destination, nil); err != nil {
 				return err
 			} else if there != nil {
@@ -184,26 +173,13 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 		if i.Action != api.IntentionActionDeny {
 			return nil
 		}
-		return confirmIntention(r, sourceID(i), fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName), "deny")
+		return confirmIntention(r, sourceID(i), frame.FullName(destinationOf(i)), "deny")
 	})
 	if err != nil {
 		_, destination, _ := strings.Cut(id, ">")
 		return "", frame.NamePermission(err, "intention:write", cmp.Or(destination, value(r, "destination")))
 	}
 	return intentionID(made), nil
-}
-
-// parseServiceName parses service, namespace/service or partition/namespace/service. Missing parts are those of the page.
-func parseServiceName(r *frame.Request, text string) (partition, namespace, name string) {
-	parts := strings.Split(text, "/")
-	name, partition, namespace = parts[len(parts)-1], r.Get("partition"), r.Get("ns")
-	if len(parts) > 1 {
-		namespace = parts[len(parts)-2]
-	}
-	if len(parts) > 2 {
-		partition = strings.Join(parts[:len(parts)-2], "/") // the API refuses a partition with a slash
-	}
-	return partition, namespace, name
 }
 
 // AllowsOthers reports whether the enforced intentions of a service allow a caller that none of them names.

@@ -74,8 +74,9 @@ func paginate[T any](r *frame.Request, all []T, text func(T) string, pairs ...an
 	l.From = from
 	to := min(from-1+pageSize, l.Found)
 	l.Rows = found[from-1 : to]
-	page := strings.TrimPrefix(r.URL.Path, r.Base())
-	part := func(from int) string { return r.Link(page, append([]any{"find", l.Find, "from", from}, pairs...)...) }
+	part := func(from int) string {
+		return r.Link(r.PagePath(), append([]any{"find", l.Find, "from", from}, pairs...)...)
+	}
 	if from > 1 {
 		l.Before = part(max(from-pageSize, 1))
 	}
@@ -122,7 +123,7 @@ func paginateQuery[T, R any](r *frame.Request, path string, query url.Values, ro
 		}
 	}
 	part := func(after string) string {
-		return r.Link(strings.TrimPrefix(r.URL.Path, r.Base()), append([]any{"find", l.Find, "after", after}, pairs...)...)
+		return r.Link(r.PagePath(), append([]any{"find", l.Find, "after", after}, pairs...)...)
 	}
 	if r.Next != "" {
 		l.After = part(r.Next)

@@ -78,7 +78,7 @@ func searchServices(r *frame.Request, _ string) (found []searchResult, err error
 	all, _, err := ReadServices(r, "*", r.Once())
 	for _, s := range all {
 		link := r.Link("service", "name", s.Name, "ns", s.Namespace)
-		found = append(found, searchResult{shortName(r, s.Partition, s.Namespace, s.Name), strings.Join(s.Tags, " "), link})
+		found = append(found, searchResult{r.ShortName(frame.Service(s.Partition, s.Namespace, s.Name)), strings.Join(s.Tags, " "), link})
 	}
 	return found, err
 }

@@ -214,7 +214,7 @@ func (p servicePage) Groups() (tables []groupTable) {
 }
 
 // FullName returns the name of the service with partition and namespace.
-func (p servicePage) FullName() string { return fullName(p.r.Get("partition"), p.r.Get("ns"), p.Name) }
+func (p servicePage) FullName() string { return frame.FullName(p.r.PageService(p.Name)) }
 
 // withSidecars adds the checks of each sidecar to the instance that it represents, which does not work without it. A sidecar
 // without such an instance is an instance itself, as in the list of services.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
@@ -92,7 +93,7 @@ func (p servicePage) pairRows(pairs []pairFigures) (rows []pairRow) {
 	for i := range pairs {
 		pair, s := &pairs[i], pairs[i].Service
 		line := pairRow{
-			Name:    intention.Origin{Peer: s.Peer}.Label(shortName(p.r, s.Partition, s.Namespace, s.Name)),
+			Name:    intention.Origin{Peer: s.Peer}.Label(p.r.ShortName(frame.Service(s.Partition, s.Namespace, s.Name))),
 			Figures: traffic.FiguresOf(pair.Traffic).Rated(pair.Health), Errors: errorsOf(&pair.Traffic),
 		}
 		if s.Peer == "" {

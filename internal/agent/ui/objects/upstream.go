@@ -29,7 +29,7 @@ func upstreams(r *frame.Request, proxies []*api.ServiceEntry, findings traffic.F
 		source := traffic.Key(p.Service.Partition, p.Service.Namespace, p.Service.Proxy.DestinationServiceName)
 		for _, u := range p.Service.Proxy.Upstreams {
 			partition, namespace := cmp.Or(u.DestinationPartition, p.Service.Partition), cmp.Or(u.DestinationNamespace, p.Service.Namespace)
-			row := upstream{Name: shortName(r, partition, namespace, u.DestinationName), Address: u.LocalBindSocketPath}
+			row := upstream{Name: r.ShortName(frame.Service(partition, namespace, u.DestinationName)), Address: u.LocalBindSocketPath}
 			if u.LocalBindPort != 0 {
 				row.Address = net.JoinHostPort(cmp.Or(u.LocalBindAddress, "127.0.0.1"), strconv.Itoa(u.LocalBindPort))
 			}

@@ -13,7 +13,6 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -91,7 +90,7 @@ type button struct{ Do, Name string }
 // callEnds returns the source and the destination in the address.
 func callEnds(r *frame.Request) (source, destination configentry.Service, err error) {
 	read := func(name string) configentry.Service {
-		s, ok := parseServiceName(r.Get(name))
+		s, ok := frame.ParseFullName(r.Get(name))
 		if !ok {
 			err = frame.Invalid("The URL parameter “" + name + "” is missing or is not a valid service name.")
 		}
@@ -99,20 +98,6 @@ func callEnds(r *frame.Request) (source, destination configentry.Service, err er
 	}
 	source, destination = read("source"), read("destination")
 	return source, destination, err
-}
-
-// parseServiceName parses a fullName.
-func parseServiceName(full string) (s configentry.Service, ok bool) {
-	parts := strings.SplitN(full, "/", 3)
-	if len(parts) != 3 || parts[2] == "" {
-		return s, false
-	}
-	origin, _ := intention.CutOrigin(full)
-	if origin.Peer != "" {
-		parts[0] = ""
-	}
-	s = configentry.Service{Name: parts[2], Scope: tenancy.Scope{Partition: parts[0], Namespace: parts[1]}, Peer: origin.Peer}
-	return s, origin.Group == ""
 }
 
 // withCallRules names the rules that suffice to view and change the calls of the page, if err is a denial.
@@ -132,15 +117,15 @@ func showCall(r *frame.Request) (_ any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Title = shortName(r, source) + " calls " + shortName(r, destination)
+	r.Title = r.ShortName(source) + " calls " + r.ShortName(destination)
 	var found serviceMap
 	var explained explanation
 	readMap := func(q *api.QueryOptions) error {
-		_, err := r.Client.Raw().Query("/v1/connect/map", &found, frame.WithQuery(q, url.Values{"service": {fullName(destination)}}))
+		_, err := r.Client.Raw().Query("/v1/connect/map", &found, frame.WithQuery(q, url.Values{"service": {frame.FullName(destination)}}))
 		return err
 	}
 	explain := func(q *api.QueryOptions) error {
-		_, err := r.Client.Raw().Query("/v1/connect/explain", &explained, frame.WithQuery(q, url.Values{"source": {fullName(source)}, "destination": {fullName(destination)}}))
+		_, err := r.Client.Raw().Query("/v1/connect/explain", &explained, frame.WithQuery(q, url.Values{"source": {frame.FullName(source)}, "destination": {frame.FullName(destination)}}))
 		return err
 	}
 	reads := []func(*api.QueryOptions) error{readMap, explain}
@@ -156,8 +141,8 @@ func showCall(r *frame.Request) (_ any, err error) {
 		}
 	}
 	for _, c := range found.Calls {
-		if strings.EqualFold(fullName(c.Source), fullName(source)) && strings.EqualFold(fullName(c.Destination), fullName(destination)) {
-			found := &callPage{call: c, To: shortName(r, destination), Changes: changes(c), Ago: "not in the last hour"}
+		if strings.EqualFold(frame.FullName(c.Source), frame.FullName(source)) && strings.EqualFold(frame.FullName(c.Destination), frame.FullName(destination)) {
+			found := &callPage{call: c, To: r.ShortName(destination), Changes: changes(c), Ago: "not in the last hour"}
 			found.explanation = explained
 			found.markUnmeasured()
 			findings, _ := traffic.ReadFindings(r) // the page works without them
@@ -176,7 +161,7 @@ func showCall(r *frame.Request) (_ any, err error) {
 			return found, nil
 		}
 	}
-	return nil, frame.NotFound("call or intention", shortName(r, source)+" → "+shortName(r, destination))
+	return nil, frame.NotFound("call or intention", r.ShortName(source)+" → "+r.ShortName(destination))
 }
 
 // changes returns the possible changes of the intention between two services.
@@ -225,13 +210,15 @@ func (c *call) AllowedCalls() uint64 { return c.Allowed + c.Others.Allowed }
 func (c *call) DeniedCalls() uint64 { return c.Denied + c.Others.Denied }
 
 // DestinationID returns the full name of the destination.
-func (c *callPage) DestinationID() string { return fullName(c.Destination) }
+func (c *callPage) DestinationID() string { return frame.FullName(c.Destination) }
 
 // AnySource reports whether the page is about an intention for any service.
 func (c *callPage) AnySource() bool { return c.Source.Name == tenancy.Wildcard }
 
 // IntentionID returns the ID of the intention, for addresses.
-func (c *callPage) IntentionID() string { return fullName(c.Source) + ">" + fullName(c.Destination) }
+func (c *callPage) IntentionID() string {
+	return frame.FullName(c.Source) + ">" + frame.FullName(c.Destination)
+}
 
 // StateText returns the state in words.
 func (c *callPage) StateText() string { return stateText(c.State, c.Findings) }
@@ -246,7 +233,7 @@ func confirmOthers(r *frame.Request, source, destination configentry.Service, do
 	if action == "" {
 		return nil
 	}
-	preview, err := traffic.ReadPreview(r, fullName(source), fullName(destination), action)
+	preview, err := traffic.ReadPreview(r, frame.FullName(source), frame.FullName(destination), action)
 	if err != nil {
 		return err
 	}
@@ -266,7 +253,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 		return "", frame.Invalid("The intentions of a peer's service can be changed only in that cluster.")
 	}
 	do, write := r.PostForm.Get("do"), (&api.WriteOptions{}).WithContext(r.Context())
-	now, _, err := r.Client.Connect().IntentionGetExact(fullName(source), fullName(destination), r.Once())
+	now, _, err := r.Client.Connect().IntentionGetExact(frame.FullName(source), frame.FullName(destination), r.Once())
 	if err == nil {
 		err = confirmOthers(r, source, destination, do)
 	}
@@ -277,7 +264,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 		return "", frame.Conflict("Nothing was changed: the intention was edited meanwhile and now has L7 permissions, " +
 			"and your change would remove them. Reload the page.")
 	case do == "remove":
-		_, err = r.Client.Connect().IntentionDeleteExact(fullName(source), fullName(destination), write)
+		_, err = r.Client.Connect().IntentionDeleteExact(frame.FullName(source), frame.FullName(destination), write)
 	case do == "allow" || do == "deny":
 		if now == nil {
 			now = &api.Intention{
@@ -290,5 +277,5 @@ func changeCall(r *frame.Request) (next string, err error) {
 	default:
 		err = frame.Invalid("The form did not specify whether to allow, deny or delete. Reload the page and try again.")
 	}
-	return r.Link("map", "service", fullName(destination)), frame.NamePermission(err, "intention:write", destination.Name)
+	return r.Link("map", "service", frame.FullName(destination)), frame.NamePermission(err, "intention:write", destination.Name)
 }

@@ -112,7 +112,7 @@ func showEnforcement(r *frame.Request) (any, error) {
 	}
 	rows := map[string]*enforcementRow{}
 	rowOf := func(name string) *enforcementRow {
-		key := pageService(r, name)
+		key := r.PageService(name).Folded()
 		if rows[key.Name] == nil {
 			rows[key.Name] = &enforcementRow{Name: name, Audit: p.modes.Audits(key)}
 		}
@@ -159,20 +159,15 @@ func showEnforcement(r *frame.Request) (any, error) {
 	}
 	// A hint only, so the page works without it.
 	_, _ = r.Client.Raw().Query("/v1/connect/intentions/default-deny", &p.DefaultDeny, r.Once())
-	p.Audit = p.modes.Audits(pageService(r, tenancy.Wildcard))
+	p.Audit = p.modes.Audits(r.PageService(tenancy.Wildcard))
 	return p, nil
 }
 
 // Enforced returns the number of services that are not in audit mode.
 func (p *enforcementPage) Enforced() int { return len(p.Rows) - p.Audited }
 
-// pageService returns a service in the namespace of the page.
-func pageService(r *frame.Request, name string) configentry.Service {
-	return traffic.Key(r.Get("partition"), r.Get("ns"), name)
-}
-
 func changeNamespaceMode(r *frame.Request) (string, error) {
-	return r.Link("enforce"), setMode(r, pageService(r, tenancy.Wildcard))
+	return r.Link("enforce"), setMode(r, r.PageService(tenancy.Wildcard))
 }
 
 // setMode gives a destination the mode in the form. The user has to confirm the calls that enforcing would deny, and the denials that
@@ -183,9 +178,9 @@ func setMode(r *frame.Request, destination configentry.Service) error {
 	var err error
 	switch mode {
 	case configentry.Enforce:
-		preview, err = traffic.ReadEnforcement(r, fullName(destination))
+		preview, err = traffic.ReadEnforcement(r, frame.FullName(destination))
 	case configentry.Audit:
-		preview, err = traffic.ReadDenials(r, fullName(destination))
+		preview, err = traffic.ReadDenials(r, frame.FullName(destination))
 	default:
 		err = frame.Invalid("The mode must be audit or enforce.")
 	}
@@ -195,7 +190,7 @@ func setMode(r *frame.Request, destination configentry.Service) error {
 	if err != nil {
 		return err
 	}
-	options := frame.WriteWithQuery(url.Values{"destination": {fullName(destination)}})
+	options := frame.WriteWithQuery(url.Values{"destination": {frame.FullName(destination)}})
 	_, err = r.Client.Raw().Write("/v1/connect/intentions/mode", map[string]any{"Mode": mode}, nil, options)
 	return err
 }
@@ -214,7 +209,7 @@ func readAudited(r *frame.Request) (names []string) {
 		case m.Name == tenancy.Wildcard:
 			names = append(names, "all services of the namespace "+m.Namespace)
 		default:
-			names = append(names, shortName(r, m.Service))
+			names = append(names, r.ShortName(m.Service))
 		}
 	}
 	if len(names) > maxAudited {

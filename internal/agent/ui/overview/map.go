@@ -212,8 +212,8 @@ func showMap(r *frame.Request) (any, error) {
 	}
 	if name := r.Get("service"); name != "" {
 		m.Service = name
-		if s, ok := parseServiceName(name); ok {
-			m.Service = shortName(r, s)
+		if s, ok := frame.ParseFullName(name); ok {
+			m.Service = r.ShortName(s)
 			m.service(r, s)
 		}
 	} else {
@@ -288,7 +288,7 @@ func (m *mapPage) fill(r *frame.Request, found *serviceMap) {
 		m.Rows = append(m.Rows, &row{
 			Source: m.service(r, c.Source), Destination: m.service(r, c.Destination), State: c.State, Details: c.describe(), weight: c.weight(),
 			trafficText: describeTraffic(&c.Traffic, !c.Last.IsZero() && c.Source.Name != tenancy.Wildcard),
-			Link:        r.Link("call", "source", fullName(c.Source), "destination", fullName(c.Destination)),
+			Link:        r.Link("call", "source", frame.FullName(c.Source), "destination", frame.FullName(c.Destination)),
 		})
 		line := m.Rows[len(m.Rows)-1]
 		if c.Health != "" && c.State == "used" {
@@ -341,30 +341,13 @@ func mapLink(r *frame.Request, pairs ...any) string {
 	return r.Link("map", append(pairs, "all", r.Get("all"), "removed", r.Get("removed"))...)
 }
 
-func serviceID(s configentry.Service) string { return "service:" + strings.ToLower(fullName(s)) }
+func serviceID(s configentry.Service) string { return "service:" + strings.ToLower(frame.FullName(s)) }
 
 func serviceBox(r *frame.Request, s configentry.Service) *box {
 	if s.Name == tenancy.Wildcard {
 		return &box{ID: serviceID(s), Name: intention.Origin{Peer: s.Peer}.Label("any service"), Link: mapLink(r)}
 	}
-	return &box{ID: serviceID(s), Name: shortName(r, s), Link: mapLink(r, "service", fullName(s))}
-}
-
-// shortName returns the name of a service without the partition of the page.
-func shortName(r *frame.Request, s configentry.Service) string {
-	if s.Peer == "" && s.Partition != cmp.Or(r.Get("partition"), tenancy.DefaultName) {
-		return fullName(s)
-	}
-	s.Partition = tenancy.DefaultName
-	return intention.Origin{Peer: s.Peer}.Label(s.String())
-}
-
-// fullName returns partition/namespace/service, or peer:name/namespace/service.
-func fullName(s configentry.Service) string {
-	if s.Peer != "" {
-		return intention.Origin{Peer: s.Peer}.Join(s.Namespace + "/" + s.Name)
-	}
-	return s.Partition + "/" + s.Namespace + "/" + s.Name
+	return &box{ID: serviceID(s), Name: r.ShortName(s), Link: mapLink(r, "service", frame.FullName(s))}
 }
 
 func (s *callSums) state() string {

@@ -28,7 +28,7 @@ func (m *mapPage) addLoadBalancers(r *frame.Request, all []mapLoadBalancer) {
 		to := m.end(r, callEnd{Group: c.Group, Service: c.Service})
 		page := r.Link("service", "name", c.Service.Name, "ns", c.Service.Namespace, "partition", c.Service.Partition)
 		if c.NotMeasured != "" {
-			m.Unmeasured = append(m.Unmeasured, &box{Name: shortName(r, c.Service), Link: page})
+			m.Unmeasured = append(m.Unmeasured, &box{Name: r.ShortName(c.Service), Link: page})
 		}
 		if sums[to] == nil {
 			sums[to] = &loadbalancer.Calls{}

@@ -32,10 +32,10 @@ func (m *mapPage) dropRemoved(r *frame.Request, found *serviceMap) int {
 			present[serviceID(c.Source)], present[serviceID(c.Destination)] = true, true
 		}
 	}
-	if selected, ok := parseServiceName(r.Get("service")); ok {
+	if selected, ok := frame.ParseFullName(r.Get("service")); ok {
 		present[serviceID(selected)] = true
 	}
-	partition := pageService(r, "").Partition
+	partition := r.Partition()
 	for _, c := range found.Calls {
 		for _, s := range []configentry.Service{c.Source, c.Destination} {
 			if !present[serviceID(s)] && s.Name != tenancy.Wildcard && s.Peer == "" && s.Partition == partition {

@@ -28,7 +28,7 @@ func reviewedService(r *frame.Request) (configentry.Service, error) {
 	if name == "" || name == tenancy.Wildcard {
 		return configentry.Service{}, frame.NotFound("service", name)
 	}
-	return pageService(r, name), nil
+	return r.PageService(name).Folded(), nil
 }
 
 func showReview(r *frame.Request) (any, error) {
@@ -38,7 +38,7 @@ func showReview(r *frame.Request) (any, error) {
 	}
 	p := &reviewPage{Name: r.Get("name"), r: r}
 	r.Title = "Callers of " + p.Name
-	if err := p.read(r, fullName(service)); err != nil {
+	if err := p.read(r, frame.FullName(service)); err != nil {
 		return nil, err
 	}
 	p.Audit, p.Suggested = p.modes.Audits(service), p.added()
@@ -47,10 +47,10 @@ func showReview(r *frame.Request) (any, error) {
 }
 
 // ShortName returns the name of a service on this page.
-func (p *reviewPage) ShortName(s configentry.Service) string { return shortName(p.r, s) }
+func (p *reviewPage) ShortName(s configentry.Service) string { return p.r.ShortName(s) }
 
 // FullName returns the name of a service for forms.
-func (*reviewPage) FullName(s configentry.Service) string { return fullName(s) }
+func (*reviewPage) FullName(s configentry.Service) string { return frame.FullName(s) }
 
 // IntentionLink returns the name of an intention and the address of its page.
 func (p *reviewPage) IntentionLink(i *api.Intention) struct{ Name, Link string } {
@@ -88,10 +88,10 @@ func allowCallers(r *frame.Request, service configentry.Service, selected []stri
 		return frame.Invalid("Select at least one caller.")
 	}
 	var current observation
-	if err := current.read(r, fullName(service)); err != nil {
+	if err := current.read(r, frame.FullName(service)); err != nil {
 		return err
 	}
-	calls := slices.DeleteFunc(current.added(), func(c observed.Call) bool { return !slices.Contains(selected, fullName(c.Source)) })
+	calls := slices.DeleteFunc(current.added(), func(c observed.Call) bool { return !slices.Contains(selected, frame.FullName(c.Source)) })
 	if len(calls) != len(selected) {
 		return frame.Conflict("The intentions have changed since you opened the page, so nothing was saved. Check the callers again.")
 	}
