@@ -70,7 +70,7 @@ func (a *Authorizer) Allowed(s tenancy.Scope, p Permission, segment string) bool
 	p, segment = normalizeCheck(p, segment)
 	switch {
 	case p.WritePrefix:
-		return a.allowedBelow(home(s, p), p, segment)
+		return a.allowedBelow(Home(s, p), p, segment)
 	case p.Resource == Intention && segment == tenancy.Wildcard:
 		return a.readsSomeOrAll(s, p, "")
 	}
@@ -145,7 +145,7 @@ func (a *Authorizer) allowedBelowIn(s tenancy.Scope, p Permission, segment strin
 
 // AllowedAll reports whether p is granted for every name in s, which may have the wildcard namespace.
 func (a *Authorizer) AllowedAll(s tenancy.Scope, p Permission) bool {
-	return a.all || a.allowedBelow(home(s, p), p, "")
+	return a.all || a.allowedBelow(Home(s, p), p, "")
 }
 
 // ReadsBelow reports whether at least one key with the prefix is readable.
@@ -220,8 +220,8 @@ func (a *Authorizer) HidesSecrets() bool {
 	return findIn(a.layers, tenancy.Default, Secrets, "", false) == Deny
 }
 
-// home returns the scope of the rules for p on an object in s.
-func home(s tenancy.Scope, p Permission) tenancy.Scope {
+// Home returns the scope of the rules for p on an object in s.
+func Home(s tenancy.Scope, p Permission) tenancy.Scope {
 	switch p.Resource {
 	case Event, Keyring, Operator, Query, Secrets:
 		return tenancy.Default // resources of the whole datacenter
@@ -238,7 +238,7 @@ func home(s tenancy.Scope, p Permission) tenancy.Scope {
 // access returns the access that the layer's rules grant for p on segment, Unset without a matching rule. Nodes are
 // also readable by a rule of the namespace; without rules of their own, mesh and peering follow operator.
 func (l *layer) access(s tenancy.Scope, p Permission, segment string) Access {
-	s = home(s, p)
+	s = Home(s, p)
 	got := l.find(s, p.Resource, segment, false)
 	switch {
 	case got != Unset:

@@ -61,7 +61,7 @@ func Explain(of tenancy.Scope, own, defaults []Grant, d Defaults, s tenancy.Scop
 	if !out.Allowed {
 		out.Change = where.change(s, p, segment, e.held(s, p, segment, d))
 		if rule, ok := strings.CutPrefix(out.Change, missingRule); ok {
-			out.Change = explainMissingRule(rule, of, home(s, p), func(g Grant) bool {
+			out.Change = explainMissingRule(rule, of, Home(s, p), func(g Grant) bool {
 				return Compile(append(slices.Clone(own), g), defaults, d).Allowed(s, p, segment)
 			})
 		}
@@ -105,7 +105,7 @@ type location struct {
 func (e *explainer) locate(s tenancy.Scope, p Permission, segment string) (_ location, ok bool) {
 	switch {
 	case p.WritePrefix:
-		s = home(s, p)
+		s = Home(s, p)
 		for _, at := range e.below(s, p.Resource, segment) {
 			if !grants(at.access, p.Access) {
 				return at, true
@@ -121,7 +121,7 @@ func (e *explainer) locate(s tenancy.Scope, p Permission, segment string) (_ loc
 		return e.find(s, Intention, "", true)
 	}
 	for i := range e.layers {
-		if at, ok := e.locateInLayer(i, home(s, p), p, segment); ok {
+		if at, ok := e.locateInLayer(i, Home(s, p), p, segment); ok {
 			return at, true
 		}
 	}
@@ -296,7 +296,7 @@ func (r *rule) head() string {
 // rule for the target is sufficient, unless there is already such a rule with deny, or a longer rule with less access
 // than a recursive write needs.
 func (at location) change(s tenancy.Scope, p Permission, segment string, service Access) string {
-	s = home(s, p)
+	s = Home(s, p)
 	if at.block != nil && at.layer == 0 && at.block.partition.is(s.Partition) && at.block.namespace.is(s.Namespace) {
 		same := at.to == wanted(p, segment)
 		switch {

@@ -84,7 +84,7 @@ func (a area) example() tenancy.Scope {
 func (s *suggester) blocks() []area {
 	all := map[area]bool{}
 	for _, u := range s.uses {
-		at := home(u.Scope, u.Permission)
+		at := Home(u.Scope, u.Permission)
 		a := area{selector{exactly, at.Partition}, selector{exactly, at.Namespace}}
 		if at.Namespace == tenancy.Wildcard {
 			a.namespace = selector{withPrefix, ""}
@@ -119,7 +119,7 @@ type needs map[target]Access
 func (s *suggester) needs(at tenancy.Scope) (n needs, everywhere bool) {
 	n = needs{}
 	for _, u := range s.uses {
-		in := home(u.Scope, u.Permission)
+		in := Home(u.Scope, u.Permission)
 		all := in.Partition == at.Partition && in.Namespace == tenancy.Wildcard
 		if in != at && !all {
 			continue
@@ -129,11 +129,11 @@ func (s *suggester) needs(at tenancy.Scope) (n needs, everywhere bool) {
 			u.Segment, u.Many = u.Segment[:len(u.Segment)-1], true
 		}
 		to := target{u.Resource, u.Many || u.WritePrefix || u.Segment == "" || u.Access == List, u.Resource.fold(u.Segment)}
-		if u.Segment == tenancy.Wildcard || !labelled(u.Resource) {
+		if u.Segment == tenancy.Wildcard || !u.Resource.HasNames() {
 			to.prefix, to.label = true, ""
 		}
 		n[to] = max(n[to], u.Access)
-		if to.label == "" && labelled(u.Resource) { // a rule can be about the empty name alone
+		if to.label == "" && u.Resource.HasNames() { // a rule can be about the empty name alone
 			to.prefix = false
 			n[to] = max(n[to], u.Access)
 		}
@@ -141,7 +141,8 @@ func (s *suggester) needs(at tenancy.Scope) (n needs, everywhere bool) {
 	return n, everywhere
 }
 
-func labelled(r Resource) bool { return r == Intention || keywords[r.String()].labelled }
+// HasNames reports whether the rules for r have a name or a prefix.
+func (r Resource) HasNames() bool { return r == Intention || keywords[r.String()].labelled }
 
 // of returns the highest access used on names that match to, Unset if there was none.
 func (n needs) of(to target) (most Access) {
@@ -167,7 +168,7 @@ func (s *suggester) rules(a area) map[target]suggested {
 	out := map[target]suggested{}
 	operator := Unset // mesh and peering follow operator without rules of their own
 	for _, to := range s.targets(at, need) {
-		if home(at, Permission{Resource: to.resource, Access: Read}) != at {
+		if Home(at, Permission{Resource: to.resource, Access: Read}) != at {
 			continue
 		}
 		rule := suggested{denies: s.deniedBy(a, to), limits: everywhere}
@@ -218,12 +219,12 @@ func implied(service Access) Access {
 // most returns the highest access that a grants on to, Deny if there is none.
 func most(a *Authorizer, at tenancy.Scope, to target) Access {
 	found, segment := Deny, to.label
-	if to.prefix && labelled(to.resource) {
+	if to.prefix && to.resource.HasNames() {
 		segment += "\xff" // is in no rule
 	}
 	for _, access := range []Access{Read, List, Write} {
 		p := Permission{Resource: to.resource, Access: access}
-		if home(at, p) == at && a.Allowed(at, p, segment) {
+		if Home(at, p) == at && a.Allowed(at, p, segment) {
 			found = access
 		}
 	}
@@ -298,14 +299,14 @@ func writeRules(out *strings.Builder, indent string, rules map[target]suggested)
 		return cmp.Or(cmp.Compare(a.resource, b.resource), bools(a.prefix, b.prefix), strings.Compare(a.label, b.label))
 	}) {
 		rule, word := rules[to], to.resource.String()
-		if !labelled(to.resource) {
+		if !to.resource.HasNames() {
 			fmt.Fprintf(out, "%s%s = %q\n", indent, word, rule.access)
 			continue
 		}
 		if to.prefix {
 			word += "_prefix"
 		}
-		fmt.Fprintf(out, "%s%s %s {\n%s  policy = %q\n", indent, word, quote(to.label), indent, rule.access)
+		fmt.Fprintf(out, "%s%s %s {\n%s  policy = %q\n", indent, word, Quote(to.label), indent, rule.access)
 		if to.resource == Service && rule.intentions != implied(rule.access) {
 			fmt.Fprintf(out, "%s  intentions = %q\n", indent, rule.intentions)
 		}
@@ -313,5 +314,5 @@ func writeRules(out *strings.Builder, indent string, rules map[target]suggested)
 	}
 }
 
-// quote returns a quoted name for rules, which have no interpolation.
-func quote(name string) string { return strings.ReplaceAll(strconv.Quote(name), "${", `\x24{`) }
+// Quote returns a quoted name for rules, which have no interpolation.
+func Quote(name string) string { return strings.ReplaceAll(strconv.Quote(name), "${", `\x24{`) }

@@ -82,7 +82,7 @@ func DeniedUses(before, after *Authorizer, uses []Use) (out []Use) {
 func distinctTargets(u Use, authorizers ...*Authorizer) []target {
 	segment := u.Resource.fold(u.Segment)
 	all := map[target]bool{{u.Resource, true, segment}: true}
-	at := home(u.Scope, u.Permission)
+	at := Home(u.Scope, u.Permission)
 	for _, a := range authorizers {
 		for _, l := range a.layers {
 			for _, s := range []tenancy.Scope{at, at.PartitionRoot()} { // node rules of the partition also apply in its namespaces

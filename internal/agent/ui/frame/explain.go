@@ -1,77 +1,98 @@
 package frame
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
-	"strconv"
+	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Explanation is the permission that a denied request needs, and a policy rule that grants the permission.
+// Explanation is the permission that a denied request needs, and a policy that grants no more than that.
 type Explanation struct {
 	Permission string // such as service:read; "" for other errors
-	Rule       string // for a policy
-	Namespace  string // of the policy; "" is the namespace of the token
+	Policy
 }
 
-// explain returns the permission that an API error names. With forWriting it is the permission to write an object of a form, even if
-// reading it has failed.
-func explain(err error, forWriting bool) Explanation {
-	metadata := reason.MetadataOf(err)
-	resource, access, found := strings.Cut(metadata[reason.Permission], ":")
-	if !found {
+// deniedPermission returns the permission that an API error names.
+func deniedPermission(err error) (p acl.Permission, named bool) {
+	word, access, _ := strings.Cut(reason.MetadataOf(err)[reason.Permission], ":")
+	resource, known := acl.ParseResource(word)
+	for _, level := range []acl.Access{acl.Read, acl.List, acl.Write} {
+		if known && access == level.String() {
+			return acl.Permission{Resource: resource, Access: level}, true
+		}
+	}
+	return p, false
+}
+
+// explain returns what the request needs that has failed with err.
+func (r *Request) explain(err error) Explanation {
+	p, named := deniedPermission(err)
+	if !named {
 		return Explanation{}
 	}
-	if forWriting && access == "read" && strings.Contains(" acl intention key operator ", " "+resource+" ") {
-		access = "write"
+	// Forms read these objects before they write them.
+	submitted := r.Method == http.MethodPost
+	if submitted && slices.Contains([]acl.Resource{acl.ACL, acl.Intention, acl.Key}, p.Resource) {
+		p.Access = acl.Write
 	}
-	name := metadata[reason.Name]
-	if name != "" {
-		name = strconv.Quote(name)
+
+	// The API names the permission operator, which also controls the servers and the CA. A rule for the one namespace suffices.
+	namespace := tenancy.Fold(cmp.Or(r.Get("id"), strings.TrimSpace(r.PostForm.Get("name"))))
+	if p.Resource == acl.Operator && r.PagePath() == "namespace" && tenancy.ValidateNamespace(namespace) == nil {
+		if submitted {
+			p.Access = acl.Write
+		}
+		rule := scopedRules{r.ScopeOf(tenancy.DefaultName), namedRule("namespace", namespace, p.Access)}
+		return Explanation{"namespace:" + p.Access.String(), newPolicy(r.tokenScope(), rule)}
 	}
-	e := Explanation{Permission: resource + ":" + access, Namespace: metadata[reason.Namespace]}
-	if strings.Contains(" agent event keyring mesh operator peering query ", " "+resource+" ") || e.Permission == "node:write" {
-		e.Namespace = tenancy.DefaultName // no policy of another namespace can grant them
-	}
-	quoted := strconv.Quote(access)
+
+	metadata := reason.MetadataOf(err)
+	scope := Service(metadata[reason.Partition], metadata[reason.Namespace], "").Scope
+	rule := scopedRules{acl.Home(scope, p), Rule(p, metadata[reason.Name])}
+	return Explanation{p.String(), newPolicy(r.tokenScope(), rule)}
+}
+
+// Rule returns the rule that grants a permission on an object, or without a name on all of its kind.
+func Rule(p acl.Permission, name string) string {
 	switch {
-	case resource == "intention":
-		e.Rule = service(name) + " {\n  policy = \"read\"\n  intentions = " + quoted + "\n}"
-	case strings.Contains(" acl operator keyring mesh peering revocation routing ", " "+resource+" "):
-		e.Rule = resource + " = " + quoted
-	case name == "":
-		e.Rule = resource + "_prefix \"\" {\n  policy = " + quoted + "\n}"
-	default:
-		e.Rule = resource + " " + name + " {\n  policy = " + quoted + "\n}"
+	case p.Resource == acl.Intention:
+		block := "service " + acl.Quote(name)
+		if name == "" || name == tenancy.Wildcard {
+			block = `service_prefix ""`
+		}
+		return fmt.Sprintf("%s {\n  policy = \"read\"\n  intentions = %q\n}", block, p.Access)
+	case !p.Resource.HasNames():
+		return fmt.Sprintf("%s = %q", p.Resource, p.Access)
+	case name == "" || p.Access == acl.List:
+		return namedRule(p.Resource.String()+"_prefix", name, p.Access)
 	}
-	return e
+	return namedRule(p.Resource.String(), name, p.Access)
+}
+
+func namedRule(word, name string, access acl.Access) string {
+	return fmt.Sprintf("%s %s {\n  policy = %q\n}", word, acl.Quote(name), access)
 }
 
 // NamePermission adds the missing permission to a 403 error that does not name one. The name is a service name, with or without
 // partition and namespace.
-func NamePermission(err error, permission, name string) error {
+func (r *Request) NamePermission(err error, permission acl.Permission, name string) error {
 	if err == nil {
 		return nil
 	}
 	code, text := parseError(err)
-	if code != http.StatusForbidden || explain(err, false).Permission != "" || reason.TokenUnknown(err) {
+	if _, named := deniedPermission(err); code != http.StatusForbidden || named || reason.TokenUnknown(err) {
 		return err
 	}
-	name = name[strings.LastIndexByte(name, '/')+1:]
-	return reason.WithMetadata(reason.PermissionMissing, reason.Metadata{reason.Permission: permission, reason.Name: name},
-		Denied(fmt.Sprintf("%s: your token lacks permission '%s' on %q", text, permission, name)))
-}
-
-// ServiceRule returns the first line of a rule for a service, which may be the wildcard.
-func ServiceRule(name string) string { return service(strconv.Quote(name)) }
-
-// service returns the first line of a rule for the intentions of one service, or of all services.
-func service(name string) string {
-	if name == "" || name == `"*"` {
-		return `service_prefix ""`
+	s := r.ParseService(name)
+	metadata := reason.Metadata{
+		reason.Permission: permission.String(), reason.Name: s.Name, reason.Partition: s.Partition, reason.Namespace: s.Namespace,
 	}
-	return "service " + name
+	return reason.WithMetadata(reason.PermissionMissing, metadata,
+		Denied(fmt.Sprintf("%s: your token lacks permission '%s' on %q", text, permission, s.Name)))
 }

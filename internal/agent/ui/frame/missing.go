@@ -15,8 +15,8 @@ func Missing(err error) string {
 		return ""
 	}
 	_, text := parseError(err)
-	if e := explain(err, false); e.Permission != "" {
-		return "Your token lacks " + e.Permission + "."
+	if p, named := deniedPermission(err); named {
+		return "Your token lacks " + p.String() + "."
 	}
 	return "Not available: " + text
 }

@@ -56,12 +56,11 @@ type Request struct {
 	Result any
 	// Preview has the calls that the form would deny, for the template "preview".
 	Preview any
-	// Rules are ACL rules that suffice for the whole page. Show sets them if the token lacks some.
-	Rules string
 
 	ui            *UI
 	page          *Page         // nil for the login and unknown addresses
 	session       *session      // nil without a login
+	needed        []scopedRules // see NeedRules
 	wasLeaderless bool          // at the start of the request
 	since         uint64        // index of the content in the browser; 0 for a new page
 	index         atomic.Uint64 // highest index of the reads with Follow
@@ -146,11 +145,8 @@ type View struct {
 	cause   error  // of Problem; may be nil
 }
 
-// Denied returns the permission that the denied page needs. A form reads its object before it writes it, so on a page with a form
-// the permission is that for writing.
-func (v *View) Denied() Explanation {
-	return explain(v.cause, v.page != nil && v.page.Do != nil)
-}
+// Denied returns the permission that the denied page or form needs.
+func (v *View) Denied() Explanation { return v.explain(v.cause) }
 
 // Typed returns the user's input for a field if the form has failed, else the stored value.
 func (v *View) Typed(name, stored string) string {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // sharedPages renders the updates of a page once for all browsers whose tokens have the same permissions. The zero value
@@ -18,7 +20,10 @@ type sharedPages struct {
 }
 
 // sharedKey has everything that the content of a shared page depends on, besides the state of the cluster.
-type sharedKey struct{ address, permissions string }
+type sharedKey struct {
+	address, permissions string
+	token                tenancy.Scope // the advised rules are written for it
+}
 
 // sharedPage is the last content of a page. The mutex of sharedPages guards all fields.
 type sharedPage struct {
@@ -166,7 +171,7 @@ func (u *UI) serveUpdate(w http.ResponseWriter, r *Request, page *Page) bool {
 	if before.key == "" {
 		return false
 	}
-	content, err := u.shared.update(r, sharedKey{r.URL.RequestURI(), before.key}, func() (*sharedContent, error) {
+	content, err := u.shared.update(r, sharedKey{r.URL.RequestURI(), before.key, r.tokenScope()}, func() (*sharedContent, error) {
 		data, err := page.Show(r)
 		if err != nil {
 			return nil, err

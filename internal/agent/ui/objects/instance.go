@@ -131,7 +131,7 @@ func showInstance(r *frame.Request) (any, error) {
 	})
 	switch {
 	case len(entries) == 0 && meta.ResultsFilteredByACLs:
-		r.Rules = serviceRules(service)
+		r.NeedRules(r.ScopeOf(""), serviceRules(service))
 		return nil, frame.Denied("The instance does not exist, or your token may not view it.")
 	case len(entries) == 0:
 		return nil, frame.NotFound("instance", id)

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -23,7 +24,7 @@ var intentions = kind{
 	list: func(r *frame.Request) ([]row, error) {
 		all, meta, err := r.Client.Connect().Intentions(r.Follow())
 		if err == nil && meta.ResultsFilteredByACLs {
-			r.Rules = ReadRules
+			r.NeedRules(r.ScopeOf(""), frame.Rule(acl.IntentionRead, ""))
 		}
 		return rowsOf(all, func(i *api.Intention) row {
 			return row{intentionID(i), []string{intentionName(r, i), action(i), "", strconv.Itoa(i.Precedence), i.Description}}
@@ -37,7 +38,7 @@ var intentions = kind{
 		if err == nil {
 			_, err = r.Client.Connect().IntentionDeleteExact(source, destination, nil)
 		}
-		return frame.NamePermission(err, "intention:write", destination)
+		return r.NamePermission(err, acl.IntentionWrite, destination)
 	},
 }
 
@@ -118,7 +119,7 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		source, destination, _ := strings.Cut(id, ">")
 		var err error
 		if i, _, err = r.Client.Connect().IntentionGetExact(source, destination, r.Follow()); i == nil || err != nil {
-			return nil, frame.NamePermission(err, "intention:read", destination)
+			return nil, r.NamePermission(err, acl.IntentionRead, destination)
 		}
 		from, to := sourceName(r, i), r.ShortName(destinationOf(i))
 		t.Name, t.Index = from+" → "+to, i.ModifyIndex
@@ -177,7 +178,7 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 	})
 	if err != nil {
 		_, destination, _ := strings.Cut(id, ">")
-		return "", frame.NamePermission(err, "intention:write", cmp.Or(destination, value(r, "destination")))
+		return "", r.NamePermission(err, acl.IntentionWrite, cmp.Or(destination, value(r, "destination")))
 	}
 	return intentionID(made), nil
 }

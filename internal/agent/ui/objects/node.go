@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // nodeRow is a node in the list, with the worst status of its checks and those of its services.
@@ -31,7 +33,7 @@ func showNodes(r *frame.Request) (any, error) {
 		return nil, err
 	}
 	if meta.ResultsFilteredByACLs {
-		r.Rules = ReadRules
+		r.NeedRules(r.ScopeOf(tenancy.DefaultName), frame.Rule(acl.NodeRead, ""))
 	}
 	failing, err := failingNodes(r, r.Follow())
 	if err != nil {
@@ -87,11 +89,15 @@ func showNode(r *frame.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, _, err := r.Client.Catalog().NodeServiceList(frame.Segment(name), nil)
+	found, meta, err := r.Client.Catalog().NodeServiceList(frame.Segment(name), nil)
 	if err != nil {
 		return nil, err
 	}
 	if found == nil || found.Node == nil {
+		if meta.ResultsFilteredByACLs {
+			r.NeedRules(r.ScopeOf(tenancy.DefaultName), frame.Rule(acl.NodeRead, name))
+			return nil, frame.Denied("The node does not exist, or your token may not view it.")
+		}
 		return nil, frame.NotFound("node", name)
 	}
 	p := nodePage{Node: found.Node, Properties: []property{{"Address", found.Node.Address}, {"ID", found.Node.ID}}}

@@ -100,13 +100,13 @@ func showService(r *frame.Request) (any, error) {
 	proxies, _, failed := r.Client.Health().Connect(frame.Segment(name), "", false, nil)
 	instances = withSidecars(instances, proxies)
 	if meta.ResultsFilteredByACLs {
-		r.Rules = serviceRules(name)
+		r.NeedRules(r.ScopeOf(""), serviceRules(name))
 	}
 	p := servicePage{r: r, Name: name, Health: healthOf(instances)}
 	p.Dashboard = r.DashboardLink(cmp.Or(r.Get("partition"), tenancy.DefaultName), cmp.Or(r.Get("ns"), tenancy.DefaultName), name)
 	said := func(err error) {
 		if frame.StatusOf(err) == http.StatusForbidden {
-			r.Rules = serviceRules(name)
+			r.NeedRules(r.ScopeOf(""), serviceRules(name))
 		}
 		if text := frame.Missing(err); text != "" && !slices.Contains(p.Problems, text) { // without the accessor ID in the error: the page is shared
 			p.Problems = append(p.Problems, text)

@@ -39,7 +39,7 @@ func showServices(r *frame.Request) (any, error) {
 	}
 	l.Hidden = !complete
 	if l.Hidden {
-		r.Rules = ReadRules
+		r.NeedRules(r.ScopeOf(namespace), ReadRules)
 	}
 	addCalls(r, all)
 	tags := map[string]bool{}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -100,13 +101,19 @@ func callEnds(r *frame.Request) (source, destination configentry.Service, err er
 	return source, destination, err
 }
 
-// withCallRules names the rules that suffice to view and change the calls of the page, if err is a denial.
+// withCallRules names the rules that suffice to view the calls of the page, or for a form to change them, if err is a denial.
 func withCallRules(r *frame.Request, err error) error {
-	if source, destination, invalid := callEnds(r); invalid == nil && frame.StatusOf(err) == http.StatusForbidden {
-		r.Rules = fmt.Sprintf("%s {\n  policy = \"read\"\n  intentions = \"write\"\n}", frame.ServiceRule(destination.Name))
-		if source.Name != tenancy.Wildcard {
-			r.Rules += fmt.Sprintf("\nservice %q {\n  policy = \"read\"\n}", source.Name)
-		}
+	source, destination, invalid := callEnds(r)
+	if invalid != nil || destination.Peer != "" || frame.StatusOf(err) != http.StatusForbidden {
+		return err
+	}
+	permission := acl.IntentionRead
+	if r.Method == http.MethodPost {
+		permission = acl.IntentionWrite
+	}
+	r.NeedRules(destination.Scope, frame.Rule(permission, destination.Name))
+	if source.Name != tenancy.Wildcard && source.Peer == "" && source.Folded() != destination.Folded() {
+		r.NeedRules(source.Scope, frame.Rule(acl.ServiceRead, source.Name))
 	}
 	return err
 }
@@ -259,7 +266,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 	}
 	switch {
 	case err != nil:
-		return "", frame.NamePermission(err, "intention:write", destination.Name)
+		return "", r.NamePermission(err, acl.IntentionWrite, frame.FullName(destination))
 	case now != nil && len(now.Permissions) > 0: // allow or deny would replace the permissions
 		return "", frame.Conflict("Nothing was changed: the intention was edited meanwhile and now has L7 permissions, " +
 			"and your change would remove them. Reload the page.")
@@ -277,5 +284,5 @@ func changeCall(r *frame.Request) (next string, err error) {
 	default:
 		err = frame.Invalid("The form did not specify whether to allow, deny or delete. Reload the page and try again.")
 	}
-	return r.Link("map", "service", frame.FullName(destination)), frame.NamePermission(err, "intention:write", destination.Name)
+	return r.Link("map", "service", frame.FullName(destination)), r.NamePermission(err, acl.IntentionWrite, frame.FullName(destination))
 }

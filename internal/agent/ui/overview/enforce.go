@@ -108,7 +108,7 @@ func showEnforcement(r *frame.Request) (any, error) {
 		return nil, err
 	}
 	if !complete {
-		r.Rules = objects.ReadRules
+		r.NeedRules(r.ScopeOf(""), objects.ReadRules)
 	}
 	rows := map[string]*enforcementRow{}
 	rowOf := func(name string) *enforcementRow {

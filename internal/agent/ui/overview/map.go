@@ -256,7 +256,7 @@ func showMap(r *frame.Request) (any, error) {
 	m.Boxes = slices.SortedFunc(maps.Values(m.boxes), func(a, b *box) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	if len(m.Boxes) == 0 {
 		if _, complete, err := objects.ReadServices(r, namespace, r.Once()); err == nil && !complete {
-			r.Rules = objects.ReadRules
+			r.NeedRules(r.ScopeOf(namespace), objects.ReadRules)
 		}
 	}
 	return m, m.search(r, namespace)

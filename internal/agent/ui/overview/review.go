@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -78,7 +79,7 @@ func changeReview(r *frame.Request) (string, error) {
 	if r.PostForm.Get("do") != "allow" {
 		return next, setMode(r, service)
 	}
-	return next, frame.NamePermission(allowCallers(r, service, r.PostForm["source"]), "intention:write", service.Name)
+	return next, r.NamePermission(allowCallers(r, service, r.PostForm["source"]), acl.IntentionWrite, service.Name)
 }
 
 // allowCallers creates an intention for each selected source. It never replaces one, and creates none that is not suggested any

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/silence"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // startPage is the data of start.html. Each part has its own error, so that the page also works without a leader.
@@ -277,18 +278,15 @@ func showStart(r *frame.Request) (any, error) {
 		p.addUnknown(&problems{Title: "Calls between services", Unknown: "the token may not read all calls"})
 	}
 	if len(p.Denied) > 0 || p.Requests.Hidden || p.Services.Missing == "" && !p.Services.Complete {
-		r.Rules = overviewRules
+		r.NeedRules(r.ScopeOf(tenancy.Wildcard), objects.ReadRules)
+		r.NeedRules(r.ScopeOf(tenancy.DefaultName), partitionRules)
+		r.NeedRules(tenancy.Default, `operator = "read"`)
 	}
 	return p, nil
 }
 
-// overviewRules are ACL rules that suffice for the overview.
-const overviewRules = objects.ReadRules + `
-agent_prefix "" {
-  policy = "read"
-}
-operator = "read"
-peering = "read"
+// partitionRules are the ACL rules that the overview needs for its partition as a whole.
+const partitionRules = `peering = "read"
 acl = "read"`
 
 // Status returns the state of the partition as the status of a check, "none" if it is not known.
