@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
+	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
@@ -27,6 +30,8 @@ func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) att
 		History: &attentionapi.History{},
 
 		CertificateFaults: s.certificateFaults,
+
+		Survivors: &attentionapi.Survivors{Term: s.raft.LeadingTerm, Addresses: s.otherServerAddresses, Fetch: s.forward.ProblemHistory},
 	}
 }
 
@@ -39,6 +44,22 @@ func (s *server) newProblemWatcher(api *attentionapi.API) *attentionapi.Watcher 
 		}
 		return s.forward.ProblemHistory(ctx, leader, response)
 	}}
+}
+
+// otherServerAddresses returns the server ports of the others. A server that has just started may lead before gossip has found them.
+func (s *server) otherServerAddresses() []string {
+	addresses := map[string]string{}
+	peers, _ := s.raft.Configuration()
+	for _, p := range peers {
+		addresses[p.ID] = p.Address
+	}
+	for _, m := range s.servers() {
+		if m.Status == autopilot.Alive {
+			addresses[m.ID] = m.Address
+		}
+	}
+	delete(addresses, s.nodeID)
+	return slices.Collect(maps.Values(addresses))
 }
 
 // otherStreamEnds implements attentionapi.API.OtherStreamEnds.

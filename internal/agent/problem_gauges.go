@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/diagnosis/view"
@@ -22,13 +23,24 @@ type series struct {
 	labels []telemetry.Label
 }
 
-// observeProblems updates the gauges of findings and lasting errors, which only the leader has.
+// leaderlessAlarms is how long a server without a leader repeats the last known alarms, which would otherwise end and notify again. It is
+// limited, since only this server may be cut off.
+const leaderlessAlarms = 15 * time.Minute
+
+// observeProblems updates the gauges of findings and lasting errors, which the leader has.
 func (s *server) observeProblems() {
 	var problems attentionapi.Gauges
 	count := math.NaN()
-	if s.raft.IsLeader() {
-		problems = s.problems.API.Gauges()
+	leader, _ := s.raft.Leader()
+	switch api := s.problems.API; {
+	case s.raft.IsLeader() && api.HasCaughtUp():
+		problems = api.Gauges()
 		count = float64(problems.Count)
+	case s.raft.IsLeader(), leader == "":
+		if last := api.Gauges(); last.Count > 0 && last.Age < leaderlessAlarms {
+			problems.Report = last.Report
+			count = float64(last.Count)
+		}
 	}
 	s.metrics.Gauge("lasting_errors", count)
 	s.problemGauges.set(s.metrics, &problems)

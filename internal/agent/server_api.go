@@ -245,6 +245,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	s.leader.LoginChecks = (&loginapi.LoginChecks{Logins: logged, Streams: s.mesh.proxies.AllStreams, Log: entities.Log}).Run
 	s.leader.Revocations = all.Revocations.Run
 	s.leader.Deployments = all.Deployments.Run
+	s.leader.CatchUp = all.Attention.CatchUp
 	a := s.httpAPI(&all)
 	s.problems = s.newProblemWatcher(&all.Attention)
 	a.Resolver, a.Changed, a.Forward, a.Server, a.Leads = resolver, s.changes.Changed, s.forward, true, s.raft.IsLeader

@@ -122,7 +122,7 @@ func (f *Forwarder) RecordedDay(ctx context.Context, addr string) (*callstats.Da
 	return day, err
 }
 
-// ProblemHistory requests the history of problems from the leader at addr.
+// ProblemHistory requests the history of problems from the server at addr.
 func (f *Forwarder) ProblemHistory(ctx context.Context, addr string, response any) error {
 	return f.getWith(ctx, addr, &url.URL{Path: "/internal/attention"}, http.Header{}, response, maxCallsResponse)
 }

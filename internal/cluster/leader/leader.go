@@ -70,6 +70,8 @@ type Leader struct {
 	LoginChecks func(context.Context) error
 	// Deployments judges the deployments of ECS services until its context is done; may be nil.
 	Deployments func(context.Context)
+	// CatchUp fetches what only the memory of other servers has; may be nil.
+	CatchUp func(context.Context)
 
 	// Backups saves the state in the bucket of managed servers until its context is done; may be nil.
 	Backups func(context.Context)
@@ -126,6 +128,9 @@ func (l *Leader) lead(ctx context.Context) {
 	defer tasks.Wait()
 	if l.Backups != nil { // first, since writes wait for it
 		tasks.Go(func() { l.Backups(ctx) })
+	}
+	if l.CatchUp != nil {
+		tasks.Go(func() { l.CatchUp(ctx) })
 	}
 	if l.CompareStates != nil {
 		_ = l.raiseFormat(ctx) // before the first write of a new cluster; compareStates retries

@@ -36,7 +36,7 @@ func (n *Node) CommittedEntries(after uint64, maxBytes int) ([]raft.Log, error) 
 // SaveCommittedSnapshot is SaveSnapshot on a leader, with the proof that every later leader has the same state at that index. Raft
 // installs a restored snapshot on the leader before any other server has it, and the next leader may never get it.
 func (n *Node) SaveCommittedSnapshot(ctx context.Context) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	term := n.leadingTerm()
+	term := n.LeadingTerm()
 	meta, content, err := n.SaveSnapshot(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -45,7 +45,7 @@ func (n *Node) SaveCommittedSnapshot(ctx context.Context) (*raft.SnapshotMeta, i
 	if n.Committed() < meta.Index {
 		err = asUnavailable(withContext(ctx, n.commitEmpty))
 	}
-	if err == nil && (term == 0 || n.leadingTerm() != term) {
+	if err == nil && (term == 0 || n.LeadingTerm() != term) {
 		err = ErrNoLeader
 	}
 	if err != nil {

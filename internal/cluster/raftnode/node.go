@@ -284,7 +284,7 @@ func closeTransport(t raft.Transport) error {
 }
 
 // IsLeader reports whether this server leads and has applied all entries committed before its election.
-func (n *Node) IsLeader() bool { return n.leadingTerm() != 0 }
+func (n *Node) IsLeader() bool { return n.LeadingTerm() != 0 }
 
 // LeaderCh sends the result of IsLeader after each possible change. An unread value is replaced by the next. Only one
 // receiver is supported.

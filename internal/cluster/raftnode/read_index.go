@@ -33,7 +33,7 @@ func now(uint64) time.Time { return time.Now() }
 // readIndex returns the last acknowledged command, after a majority has confirmed the term since a given time. The
 // leader has applied every command acknowledged by itself or an earlier leader.
 func (n *Node) readIndex(ctx context.Context, since func(term uint64) time.Time) (Commitment, error) {
-	term := n.leadingTerm()
+	term := n.LeadingTerm()
 	if term == 0 {
 		return Commitment{}, ErrNoLeader
 	}
@@ -52,15 +52,15 @@ func (n *Node) confirm(ctx context.Context, term uint64, since time.Time) error 
 		if err := n.wait(ctx, n.raft.VerifyLeader); err != nil {
 			return err
 		}
-		if n.leadingTerm() != term {
+		if n.LeadingTerm() != term {
 			return ErrNoLeader
 		}
 	}
 	return nil
 }
 
-// leadingTerm returns the term of this leader after applying all entries committed before it, 0 on a follower.
-func (n *Node) leadingTerm() uint64 {
+// LeadingTerm returns the term of this leader after applying all entries committed before it, 0 on a follower.
+func (n *Node) LeadingTerm() uint64 {
 	term := n.term.Load()
 	if term == 0 || !n.isRaftLeader() || n.raft.CurrentTerm() != term {
 		return 0

@@ -140,8 +140,8 @@ func TestStall_NoFalseAlarm(t *testing.T) {
 			time.AfterFunc(3*time.Second, c.hanging.begin("b", "c"))
 			leader.propose(t, numbered(i))
 		}
-		if got := leader.leadingTerm(); got != term {
-			t.Errorf("leadingTerm() = %d, want %d", got, term)
+		if got := leader.LeadingTerm(); got != term {
+			t.Errorf("LeadingTerm() = %d, want %d", got, term)
 		}
 	})
 }

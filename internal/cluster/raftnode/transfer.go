@@ -23,7 +23,7 @@ var errNoPeer = errs.New(errs.Invalid,
 // all committed entries. It returns errs.Invalid without a suitable server, ErrNoLeader on a follower, and
 // errs.Unavailable if the server does not respond or take over in time; this server then remains the leader.
 func (n *Node) TransferLeadership(ctx context.Context, id string) error {
-	term := n.leadingTerm()
+	term := n.LeadingTerm()
 	if term == 0 {
 		return ErrNoLeader
 	}
@@ -41,7 +41,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	defer cancel()
 	target, ok := n.transport.appends.await(waiting, candidates, n.raft.CommitIndex())
 	switch {
-	case n.leadingTerm() != term:
+	case n.LeadingTerm() != term:
 		return ErrNoLeader
 	case !ok && id == "":
 		return errs.New(errs.Unavailable, "cannot transfer leadership: no other voter is both reachable and up to date")

@@ -88,6 +88,21 @@ func (h *History) Index() uint64 {
 	return h.progress.Index
 }
 
+// Span returns the first and the last of the observations since the last pause.
+func (h *History) Span() (first, last time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.progress.Begun, h.progress.Updated
+}
+
+// Replace replaces the history with a copy, which must not be used afterwards.
+func (h *History) Replace(copied *History) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.progress = copied.progress
+	h.services = copied.services
+}
+
 // Record adds the changes since the last observation. Call it every few seconds.
 func (h *History) Record(o *Observation) {
 	h.mu.Lock()
@@ -276,10 +291,6 @@ func (h *History) UnmarshalJSON(data []byte) error {
 	for _, s := range copied.Services {
 		services[s.Name] = s
 	}
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.progress = copied.progress
-	h.services = services
+	h.Replace(&History{progress: copied.progress, services: services})
 	return nil
 }

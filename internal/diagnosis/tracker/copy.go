@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -17,6 +18,8 @@ const timersPrefix = "tasks/"
 type Copy struct {
 	Records map[string][]copiedRecord // by the name of their list
 	Outages map[string]Problem        `json:",omitempty"`
+
+	Begun, Time time.Time `json:",omitzero"` // as in State; 0.7.0 does not send them
 }
 
 type copiedRecord struct {
@@ -36,7 +39,7 @@ func parseList(name string) List {
 
 // Copy returns the state for another server.
 func (s *State) Copy() Copy {
-	c := Copy{Records: map[string][]copiedRecord{}, Outages: maps.Clone(s.Problems)}
+	c := Copy{Records: map[string][]copiedRecord{}, Outages: maps.Clone(s.Problems), Begun: s.Begun, Time: s.Time}
 	for list, records := range s.Records {
 		for _, r := range records {
 			for _, name := range listNames(list, &r.Item) {
@@ -77,9 +80,12 @@ func (c *Copy) addTimers(list List, all timers) {
 	}
 }
 
-// State returns the state that a leader has sent.
+// State returns the state that another server has sent.
 func (c *Copy) State() State {
-	s := State{Records: map[List][]Record{}, Problems: map[string]Problem{}, timers: map[List]timers{}, copied: true}
+	s := State{
+		Begun: c.Begun, Time: c.Time, Records: map[List][]Record{}, Problems: map[string]Problem{}, timers: map[List]timers{},
+		interrupted: true,
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.Records)) {
 		s.addCopied(name, c.Records[name])
 	}

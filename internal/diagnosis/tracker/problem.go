@@ -59,6 +59,9 @@ type Problem struct {
 	Pause  time.Duration       // after Last, from which it may end
 	Called configentry.Service `json:",omitzero"` // set if Errors has one about calls to this service
 
+	// Unobserved is the time after Last in which no leader has looked for errors.
+	Unobserved time.Duration `json:",omitempty"`
+
 	// Succeeded is the first round after Last with evidence of a recovery.
 	Succeeded time.Time `json:",omitzero"`
 	// Relapsed is set once an error has followed such a round.
@@ -118,12 +121,15 @@ func (s *State) advanceProblems(round *Round) map[string]Problem {
 		} else if round.showsRecovery(&p) {
 			p.recover(round.Now, s.elected)
 		}
-		if p.Phase != Ended && round.Now.Sub(p.Last) <= longPause {
+		if p.Phase != Ended && p.quietFor(round.Now) <= longPause {
 			next[key] = p
 		}
 	}
 	return next
 }
+
+// quietFor returns for how long leaders have found no error of a problem.
+func (p *Problem) quietFor(now time.Time) time.Duration { return now.Sub(p.Last) - p.Unobserved }
 
 // problemKeys returns the keys of the problems that an error keeps going. What a silenced service causes counts for no other subject:
 // otherwise a caller's first error of its own would have lasted for as long as the maintenance.
@@ -176,6 +182,7 @@ func (p *Problem) fail(key string, errors []Record, now time.Time) {
 		p.Called = cmp.Or(p.Called, calledService(&r.Item, key))
 		if r.occurred().After(p.Last) {
 			p.Last = r.occurred()
+			p.Unobserved = 0
 		}
 	}
 
@@ -212,7 +219,7 @@ func (p *Problem) recover(now, elected time.Time) {
 	p.Succeeded = cmp.Or(p.Succeeded, now)
 	steady := p.Called.Name == "" || now.Sub(p.Succeeded) > oneCall
 	switch {
-	case steady && now.Sub(p.Last) >= p.Pause:
+	case steady && p.quietFor(now) >= p.Pause:
 		p.Phase = Ended
 	case p.Phase == Lasting && !p.Relapsed && now.Sub(elected) >= shortPause:
 		p.Phase = Recovering

@@ -24,14 +24,15 @@ type Findings map[List][]finding.Finding
 
 // State is what the leader remembers. It is never changed, so readers share it. The zero value is empty.
 type State struct {
-	Time     time.Time          // of this server's last step
+	Begun    time.Time          // of the first step, on whichever server
+	Time     time.Time          // of the last step
 	Records  map[List][]Record  // the current ones, and then the resolved ones from the newest
 	Problems map[string]Problem // by Record.Subject
 
 	timers map[List]timers
-	// copied is set if another server has made the last step.
-	copied bool
-	// elected is the time of the first step after a copy.
+	// interrupted is set if another server has made the last step, or an election has followed it.
+	interrupted bool
+	// elected is the time of the first step after an interruption.
 	elected time.Time
 }
 
@@ -58,11 +59,11 @@ func (r *Round) isComplete(list List) bool {
 
 // Step returns the state after a round.
 func Step(s State, round Round) State {
-	if s.copied {
-		s.copied = false
-		s.elected = round.Now
+	if s.interrupted {
+		s.resume(round.Now)
 	}
 	next := s.match(&round)
+	next.Begun = cmp.Or(s.Begun, round.Now)
 	next.Time = round.Now
 	for list := range round.Found {
 		next.Records[list] = retained(next.Records[list], round.Now)

@@ -15,7 +15,7 @@ func (v *View) Resolved(list tracker.List, partition string, current []finding.F
 	}
 	for _, r := range v.State.Records[list] {
 		since, isCurrent := starts[r.Item.ID()]
-		goesOn := r.Item.Resolved.IsZero() || isCurrent && since.Equal(r.Item.Since)
+		goesOn := r.Item.Resolved.IsZero() || r.AwaitsReports() || isCurrent && since.Equal(r.Item.Since)
 		elsewhere := list == tracker.Calls && !r.Item.InPartition(partition)
 		if goesOn || elsewhere || len(resolved) == limit || !v.showsResolved(&r) {
 			continue

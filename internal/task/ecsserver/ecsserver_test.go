@@ -58,8 +58,10 @@ consul_acl_authmethod_login_count{method="b",outcome="throttled"} 1
 consul_findings{code="revision-withdrawn",severity="error"} 1
 consul_findings{code="revision-withdrawn-needs-stop",severity="error"} 1
 consul_findings{code="revision-fails",severity="error"} 4
+consul_lasting_error{subject="service api"} 1
+consul_lasting_errors 1
 `))
-	if want := (totals{refusedLogins: 3, withdrawnRevisions: 2}); got != want || err != nil {
+	if want := (totals{refusedLogins: 3, withdrawnRevisions: 2, lastingErrors: 1}); got != want || err != nil {
 		t.Errorf("sumMetrics() = %+v, %v, want %+v", got, err, want)
 	}
 }

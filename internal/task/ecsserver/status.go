@@ -33,7 +33,7 @@ type status struct {
 	SettingsFailed     *int     `json:",omitempty"` // from the leader
 	BackupAgeMinutes   *int     `json:",omitempty"` // from the leader
 	FailedCallsPercent *float64 `json:",omitempty"` // from the leader
-	LastingErrors      *int     `json:",omitempty"` // from the leader
+	LastingErrors      *int     `json:",omitempty"` // from the leader, or its last ones while there is none
 	AnotherError       *int     `json:",omitempty"` // from the leader; see lasting.Report.Another
 }
 
@@ -84,6 +84,9 @@ func (a *agent) status(ctx context.Context, refused *float64) (line status, lead
 	if totals, err := a.metricTotals(ctx); err == nil {
 		line.RefusedLogins, *refused = max(0, totals.refusedLogins-*refused), totals.refusedLogins
 		line.WithdrawnRevisions = totals.withdrawnRevisions
+		if totals.lastingErrors > 0 { // Without a leader, a missing value would end the alarm.
+			line.LastingErrors = new(int(totals.lastingErrors))
+		}
 	}
 	health, err := a.health(ctx)
 	if err != nil {
@@ -169,6 +172,7 @@ func daysUntil(expiry time.Time) int { return int(time.Until(expiry) / day) }
 type totals struct {
 	refusedLogins      float64 // all without success, which include those refused for load
 	withdrawnRevisions float64 // current findings
+	lastingErrors      float64
 }
 
 func (a *agent) metricTotals(ctx context.Context) (all totals, err error) {
@@ -207,6 +211,8 @@ func sumMetrics(metrics io.Reader) (all totals, err error) {
 			sum = &all.refusedLogins
 		case strings.HasPrefix(line, "consul_findings{") && strings.Contains(line, `code="revision-withdrawn`):
 			sum = &all.withdrawnRevisions
+		case strings.HasPrefix(line, "consul_lasting_errors "):
+			sum = &all.lastingErrors
 		default:
 			continue
 		}

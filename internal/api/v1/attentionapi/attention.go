@@ -114,6 +114,8 @@ type API struct {
 
 	Imports *ImportReports
 	History *History
+
+	Survivors *Survivors // may be nil
 }
 
 // Subject returns the route.
@@ -160,6 +162,7 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 // concerns is Attention, which sets Concern.Calls if allCalls is true.
 func (a *API) concerns(ctx context.Context, caller acl.Caller, partition string, allCalls bool, r operation.Read,
 ) ([]*Concern, operation.Meta, error) {
+	a.CatchUp(ctx)
 	var out []*Concern
 	meta, err := a.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
 		l := a.newRequest(ctx, caller, tx, partition, a.newStreams(ctx))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -26,6 +27,7 @@ func (a *API) lastingErrors(r *httpserver.Request) (any, error) {
 
 // LastingErrors returns the lasting errors of all partitions that the caller may read. It needs operator:read.
 func (a *API) LastingErrors(ctx context.Context, caller acl.Caller) (lasting.Report, operation.Meta, error) {
+	a.CatchUp(ctx)
 	var report lasting.Report
 	meta, err := a.Block(ctx, caller, operation.Read{}, func(caller acl.Caller, tx *state.Tx, _ memdb.WatchSet) (uint64, error) {
 		if err := caller.Require(tenancy.Default, acl.OperatorRead, ""); err != nil {
@@ -93,7 +95,8 @@ func declaredServices(tx *state.Tx, declared judge.Declarations) (all []configen
 // Gauges is what the leader's metrics have.
 type Gauges struct {
 	lasting.Report
-	Findings, Muted view.Counts // see view.View.Counts
+	Findings, Muted view.Counts   // see view.View.Counts
+	Age             time.Duration // since the last round of a leader
 }
 
 // Gauges returns the problems of all partitions.
@@ -101,7 +104,7 @@ func (a *API) Gauges() Gauges {
 	tx := a.Store.Read()
 	v := view.Unrestricted(a.History.state(), a.Time())
 	addIntent(v, tx)
-	g := Gauges{Report: v.Alarms()}
+	g := Gauges{Report: v.Alarms(), Age: v.Now.Sub(v.State.Time)}
 	g.Exempt, _ = a.exemptions(tx, v) // Without them, the alerts skip no service.
 	g.Findings, g.Muted = v.Counts()
 	return g

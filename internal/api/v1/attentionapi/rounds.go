@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -32,6 +31,7 @@ type Watcher struct {
 
 // Run calls Round until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
+	w.API.CatchUp(ctx)
 	for backoff.For(ctx, roundInterval) {
 		if err := w.Round(ctx); err != nil && ctx.Err() == nil {
 			w.Log.Warn("failed to update the history of problems", logging.Err, err)
@@ -42,17 +42,17 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // Round records the problems of all partitions on the leader, and copies its history on the other servers.
 func (w *Watcher) Round(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, roundInterval)
-	defer cancel()
 	if !w.Leads() {
-		latest := historyCopy{Changes: w.API.Changes}                   // which the response replaces
-		if w.FromLeader(ctx, &latest) == nil && latest.Records != nil { // there may be no leader
-			w.API.History.replace(latest)
-			w.API.LoadBalancers.Replace(latest.LoadBalancers)
-		}
+		w.copyFromLeader(ctx)
 		return nil
 	}
+	w.API.CatchUp(ctx)
+	if own := w.API.History.state(); own.IsYoung() && w.API.Survivors != nil { // The only survivor may not have responded yet.
+		w.API.fetchHistories(ctx)
+	}
 
+	ctx, cancel := context.WithTimeout(ctx, roundInterval)
+	defer cancel()
 	w.rounds++
 	round := tracker.Round{Found: tracker.Findings{}, Partial: map[tracker.List]bool{}}
 	err := w.collect(ctx, &round)
@@ -63,6 +63,15 @@ func (w *Watcher) Round(ctx context.Context) error {
 	round.Now = w.API.Time()
 	w.API.History.step(round)
 	return err
+}
+
+func (w *Watcher) copyFromLeader(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, roundInterval)
+	defer cancel()
+	var leaders historyCopy
+	if w.FromLeader(ctx, &leaders) == nil { // there may be no leader
+		w.API.follow(&leaders)
+	}
 }
 
 // collect runs the rules for all partitions, with all permissions.
@@ -119,12 +128,4 @@ func (l *request) addTo(round *tracker.Round) error {
 	l.History.storeMembers(l.scope.Partition, l.facts.ECSServices, l.facts.Now)
 	l.forgetControllers()
 	return nil
-}
-
-// copyHistory handles GET /internal/attention, a request from another server.
-func (a *API) copyHistory(*httpserver.Request) (any, error) {
-	latest := a.History.export()
-	latest.LoadBalancers = a.LoadBalancers.Reports()
-	latest.Changes = a.Changes
-	return latest, nil
 }
