@@ -115,7 +115,7 @@ func TestCVE_2026_40264_TokensOfAnotherNamespace(t *testing.T) {
 	for _, s := range []tenancy.Scope{w.In("default", "team"), w.In("p", "default")} {
 		admin := w.Caller(s, `acl = "write"`)
 		for _, at := range []tenancy.Scope{s, tenancy.Default} {
-			if err := w.Tokens.Delete(apitest.Ctx, admin, at, victim.AccessorID); err == nil {
+			if err := w.Tokens.Delete(apitest.Ctx, admin, at, victim.AccessorID, nil); err == nil {
 				t.Errorf("an admin of %s deletes it in %s", s, at)
 			}
 			if _, err := w.Tokens.Update(apitest.Ctx, admin, victim.AccessorID, aclapi.TokenWrite{Token: acl.Token{Local: true, Scope: at}}, nil); err == nil {
@@ -169,7 +169,7 @@ func TestCVE_2026_55774_RevocationInAnotherNamespace(t *testing.T) {
 			taken = acl.Token{SecretID: victim.SecretID, Scope: s}
 			_, err = w.Tokens.Create(apitest.Ctx, admin, aclapi.TokenWrite{Token: taken})
 			apitest.WantError(t, err, errs.Invalid, "Invalid Token: SecretID is already in use")
-			if err := w.Tokens.Delete(apitest.Ctx, admin, s, victim.AccessorID); err == nil {
+			if err := w.Tokens.Delete(apitest.Ctx, admin, s, victim.AccessorID, nil); err == nil {
 				t.Errorf("an admin of %s deletes a token of %s", s, scopes[j])
 			}
 			if got := w.Resolve(victim.SecretID); got.Token.Scope != scopes[j] {
@@ -179,7 +179,7 @@ func TestCVE_2026_55774_RevocationInAnotherNamespace(t *testing.T) {
 		leases[i] = next
 	}
 	for i, s := range scopes { // deletion affects only one scope
-		if err := w.Methods.Delete(apitest.Ctx, w.Root, s, "m"); err != nil {
+		if err := w.Methods.Delete(apitest.Ctx, w.Root, s, "m", nil); err != nil {
 			t.Fatal(err)
 		}
 		for j, token := range leases {
@@ -199,7 +199,7 @@ func TestCVE_2022_41316_RevokedTokensAfterRestart(t *testing.T) {
 	if err := w.Logins.Logout(apitest.Ctx, w.Resolve(loggedOut.SecretID), loggedOut.SecretID); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, deleted.AccessorID); err != nil {
+	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, deleted.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.Clock = end

@@ -36,7 +36,7 @@ func operationsOf(w *apitest.World) []guardedOperation {
 			_, err := w.Tokens.Clone(apitest.Ctx, who, id, aclapi.TokenWrite{Token: acl.Token{Scope: s}})
 			return err
 		}},
-		{"delete a token", true, func(who acl.Caller, s tenancy.Scope) error { return w.Tokens.Delete(apitest.Ctx, who, s, id) }},
+		{"delete a token", true, func(who acl.Caller, s tenancy.Scope) error { return w.Tokens.Delete(apitest.Ctx, who, s, id, nil) }},
 		{"read a token", false, func(who acl.Caller, s tenancy.Scope) error {
 			_, _, err := w.Tokens.Read(apitest.Ctx, who, aclapi.TokenRead{Scope: s, AccessorID: id})
 			return err
@@ -53,7 +53,7 @@ func operationsOf(w *apitest.World) []guardedOperation {
 			_, err := w.Policies.Update(apitest.Ctx, who, id, acl.Policy{Name: "p", Scope: s}, nil)
 			return err
 		}},
-		{"delete a policy", true, func(who acl.Caller, s tenancy.Scope) error { return w.Policies.Delete(apitest.Ctx, who, s, id) }},
+		{"delete a policy", true, func(who acl.Caller, s tenancy.Scope) error { return w.Policies.Delete(apitest.Ctx, who, s, id, nil) }},
 		{"read a policy", false, func(who acl.Caller, s tenancy.Scope) error {
 			_, _, err := w.Policies.Read(apitest.Ctx, who, aclapi.PolicyRead{Scope: s, ID: id})
 			return err
@@ -70,7 +70,7 @@ func operationsOf(w *apitest.World) []guardedOperation {
 			_, err := w.Roles.Update(apitest.Ctx, who, id, acl.Role{Name: "r", Scope: s}, nil)
 			return err
 		}},
-		{"delete a role", true, func(who acl.Caller, s tenancy.Scope) error { return w.Roles.Delete(apitest.Ctx, who, s, id) }},
+		{"delete a role", true, func(who acl.Caller, s tenancy.Scope) error { return w.Roles.Delete(apitest.Ctx, who, s, id, nil) }},
 		{"read a role", false, func(who acl.Caller, s tenancy.Scope) error {
 			_, _, err := w.Roles.Read(apitest.Ctx, who, aclapi.RoleRead{Scope: s, Name: "r"})
 			return err
@@ -91,7 +91,7 @@ func operationsOf(w *apitest.World) []guardedOperation {
 			_, _, err := w.Methods.List(apitest.Ctx, who, loginapi.AuthMethodList{Scope: s})
 			return err
 		}},
-		{"delete an auth method", true, func(who acl.Caller, s tenancy.Scope) error { return w.Methods.Delete(apitest.Ctx, who, s, "x") }},
+		{"delete an auth method", true, func(who acl.Caller, s tenancy.Scope) error { return w.Methods.Delete(apitest.Ctx, who, s, "x", nil) }},
 		{"create a binding rule", true, func(who acl.Caller, s tenancy.Scope) error {
 			_, err := w.Rules.Create(apitest.Ctx, who, authmethod.BindingRule{AuthMethod: "m", BindType: "service", BindName: "a", Scope: s})
 			return err
@@ -100,7 +100,7 @@ func operationsOf(w *apitest.World) []guardedOperation {
 			_, err := w.Rules.Update(apitest.Ctx, who, id, authmethod.BindingRule{Scope: s}, nil)
 			return err
 		}},
-		{"delete a binding rule", true, func(who acl.Caller, s tenancy.Scope) error { return w.Rules.Delete(apitest.Ctx, who, s, id) }},
+		{"delete a binding rule", true, func(who acl.Caller, s tenancy.Scope) error { return w.Rules.Delete(apitest.Ctx, who, s, id, nil) }},
 		{"read a binding rule", false, func(who acl.Caller, s tenancy.Scope) error {
 			_, _, err := w.Rules.Read(apitest.Ctx, who, loginapi.BindingRuleRead{Scope: s, ID: id})
 			return err
@@ -267,7 +267,7 @@ func TestOperations_SameNameInSeveralScopes(t *testing.T) {
 		}
 		_, _, err = w.Policies.Read(apitest.Ctx, w.Root, aclapi.PolicyRead{Scope: scopes[(i+1)%4], ID: policy.ID})
 		apitest.WantError(t, err, errs.NotFound, "Requested policy does not exist: ACL not found")
-		if err := w.Policies.Delete(apitest.Ctx, w.Root, scopes[(i+1)%4], policy.ID); errs.KindOf(err) != errs.NotFound {
+		if err := w.Policies.Delete(apitest.Ctx, w.Root, scopes[(i+1)%4], policy.ID, nil); errs.KindOf(err) != errs.NotFound {
 			t.Errorf("policy of %s deleted elsewhere: %v", s, err)
 		}
 	}

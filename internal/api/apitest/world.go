@@ -62,6 +62,9 @@ func (r *MemoryRaft) propose(ctx context.Context, cmd fsm.Command) (any, uint64,
 	}
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
+	if err := r.Fsm.CheckCondition(cmd); err != nil {
+		return nil, 0, err
+	}
 	r.Index++
 	applied := r.Fsm.Apply(&raft.Log{Index: r.Index, Data: data, AppendedAt: at}).(fsm.Applied)
 	return applied.Answers[0], r.Index, applied.Errors[0]

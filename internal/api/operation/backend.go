@@ -15,7 +15,6 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -103,14 +102,6 @@ func RetryOnConflict[R any](write func() (*R, error)) (out *R, err error) {
 		}
 	}
 	return out, err
-}
-
-// CheckIndex returns errs.Conflict if cas is set and is not the ModifyIndex of the stored object.
-func CheckIndex(cas *uint64, stored uint64) error {
-	if cas != nil && *cas != stored {
-		return errs.Errorf(errs.Conflict, "the current index is %d, not %d: the object has changed since it was read", stored, *cas)
-	}
-	return nil
 }
 
 // RequireReadAll is called for IDs without a readable object. It returns a permission error unless the caller may read all

@@ -51,7 +51,7 @@ func TestChanges_SentToAgents(t *testing.T) {
 		{"a created token is not sent", func(w *apitest.World, _ *acl.Token) { w.Token(tenancy.Default, acl.Token{}) },
 			func(*acl.Token) []operation.Change { return nil }},
 		{"a deleted token", func(w *apitest.World, token *acl.Token) {
-			if err := w.Tokens.Delete(apitest.Ctx, w.Root, web, token.AccessorID); err != nil {
+			if err := w.Tokens.Delete(apitest.Ctx, w.Root, web, token.AccessorID, nil); err != nil {
 				t.Fatal(err)
 			}
 		}, func(token *acl.Token) []operation.Change {
@@ -73,7 +73,7 @@ func TestChanges_SentToAgents(t *testing.T) {
 		}, func(*acl.Token) []operation.Change { return []operation.Change{{Kind: operation.ChangeAll}} }},
 		{"a role", func(w *apitest.World, _ *acl.Token) {
 			r := w.Role(web, acl.Role{Name: "r"})
-			if err := w.Roles.Delete(apitest.Ctx, w.Root, web, r.ID); err != nil {
+			if err := w.Roles.Delete(apitest.Ctx, w.Root, web, r.ID, nil); err != nil {
 				t.Fatal(err)
 			}
 		}, func(*acl.Token) []operation.Change { return []operation.Change{{Kind: operation.ChangeAll}} }},
@@ -124,7 +124,7 @@ func TestChanges_SlowAgent(t *testing.T) {
 	changes := 0
 	for i := range tokens {
 		token := w.Token(tenancy.Default, acl.Token{})
-		if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, token.AccessorID); err != nil {
+		if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, token.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
 		if i%1000 == 0 || i == tokens-1 {

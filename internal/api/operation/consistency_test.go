@@ -223,7 +223,7 @@ func TestResolve_TokenNotReplicatedYet(t *testing.T) {
 		}
 	})
 	t.Run("stale read of the token", func(t *testing.T) {
-		if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, issued.AccessorID); err != nil {
+		if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, issued.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
 		issued, requested = nil, 0
@@ -270,7 +270,7 @@ func TestRead_TokenDeletedWhileWaiting(t *testing.T) {
 	w.Policy(tenancy.Default, "reader", `acl = "read"`)
 	caller := w.Caller(tenancy.Default, `acl = "read"`)
 	w.WaitConsistent = func(context.Context, operation.Read) error {
-		return w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, caller.AccessorID)
+		return w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, caller.AccessorID, nil)
 	}
 	if _, _, err := w.Policies.List(apitest.Ctx, caller, aclapi.PolicyList{Scope: tenancy.Default}); !errors.Is(err, acl.ErrNotFound) {
 		t.Errorf("got %v", err)

@@ -112,11 +112,11 @@ func TestCVE_2020_12797_ResolveAfterChanges(t *testing.T) {
 	linked.Policies = []acl.Link{{ID: q.ID}}
 	apitest.Must(w.Roles.Update(apitest.Ctx, w.Root, r.ID, linked, nil))(t)
 	check("after the role links", "c", true)
-	if err := w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, p.ID); err != nil {
+	if err := w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, p.ID, nil); err != nil {
 		t.Fatal(err)
 	}
 	check("after the policy is gone", "b", false)
-	if err := w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID); err != nil {
+	if err := w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID, nil); err != nil {
 		t.Fatal(err)
 	}
 	check("after the role is gone", "c", false)
@@ -124,7 +124,7 @@ func TestCVE_2020_12797_ResolveAfterChanges(t *testing.T) {
 		Policies: []acl.Link{{ID: q.ID}}, Scope: tenancy.Default,
 	}}, nil))(t)
 	check("after the token changed", "c", true)
-	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, token.AccessorID); err != nil {
+	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, token.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
 	_, err := w.Resolver.Resolve(apitest.Ctx, token.SecretID)

@@ -78,7 +78,7 @@ func TestResolver_DeletedDuringPause(t *testing.T) {
 			w, p := apitest.NewWorld(t), stalltest.Start(t)
 			token := w.Token(tenancy.Default, acl.Token{})
 			c := pausedFollower(p, func(ctx context.Context) error {
-				return w.Tokens.Delete(ctx, w.Root, tenancy.Default, token.AccessorID)
+				return w.Tokens.Delete(ctx, w.Root, tenancy.Default, token.AccessorID, nil)
 			})
 			w.Resolver.CatchUp = func(context.Context) error { return nil }
 			w.Resolver.CatchUpAfterStall = c.CatchUpAfterStall

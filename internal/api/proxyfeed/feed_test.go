@@ -203,7 +203,7 @@ func TestProxyFeed_PermissionRevoked(t *testing.T) {
 	caller := w.Caller(tenancy.Default, webRules)
 	f := w.feed(caller, sidecar())
 	next(t, f)
-	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, caller.AccessorID); err != nil {
+	if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, caller.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
 	ends("a deleted token", f, errs.Denied)

@@ -174,7 +174,7 @@ func TestProxyFeed_RandomChanges(t *testing.T) {
 			apitest.Must(w.Policies.Update(apitest.Ctx, w.Root, now.ID, now, nil))(t)
 		}},
 		{"a deleted token", func(s *sidecarStream) {
-			if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, s.token.AccessorID); err != nil {
+			if err := w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, s.token.AccessorID, nil); err != nil {
 				t.Fatal(err)
 			}
 			if err := <-s.ended; errs.KindOf(err) != errs.Denied {

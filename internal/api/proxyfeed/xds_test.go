@@ -229,7 +229,7 @@ func TestXDS_ProxyDoesNotRead(t *testing.T) {
 		s.allow(fmt.Sprint("change-", n), 200)
 		other.await(t, "callers", fmt.Sprintf("change-%d-199", n))
 	}
-	if err := s.Tokens.Delete(t.Context(), s.Root, tenancy.Default, slow.token.AccessorID); err != nil {
+	if err := s.Tokens.Delete(t.Context(), s.Root, tenancy.Default, slow.token.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
 	s.allow("secret", 1)

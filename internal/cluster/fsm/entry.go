@@ -30,6 +30,7 @@ func Encode(cmds ...Command) ([]byte, error) {
 // EncodeCommand encodes a command as a part of a log entry: kind, length, fields. It returns errs.Invalid if the result
 // cannot be decoded again, since such a log entry would stop every server.
 func EncodeCommand(c Command) ([]byte, error) {
+	c = withoutCondition(c)
 	kind, ok := kindOf[reflect.TypeOf(c)]
 	if !ok {
 		return nil, fmt.Errorf("internal error: cannot write %T to the Raft log: the command type is not registered", c)

@@ -25,6 +25,10 @@ type prechecked interface {
 // apply the command, which would stop that server or make its state differ. These checks are no part of Apply, which
 // must give the same result on servers of all versions.
 func (f *FSM) Precheck(c Command) error {
+	if err := f.CheckCondition(c); err != nil {
+		return err
+	}
+	c = withoutCondition(c)
 	if n := minVersion(c); n > 0 && f.CheckFormatVersion != nil {
 		if err := f.CheckFormatVersion(n); err != nil {
 			return err

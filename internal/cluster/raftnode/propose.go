@@ -93,8 +93,12 @@ func (n *Node) commitLoop() {
 	for {
 		select {
 		case p := <-n.queue:
-			if n.commitBatch(n.collectBatch(p)) {
-				_ = n.commitEmpty() // lets watchProgress see a transfer that never ends
+			for p != nil {
+				var batch []*proposal
+				batch, p = n.collectBatch(p)
+				if n.commitBatch(batch) {
+					_ = n.commitEmpty() // lets watchProgress see a transfer that never ends
+				}
 			}
 			if len(n.queue) == 0 { // otherwise the next entry has the commit index
 				index, term := n.progress.last()
@@ -108,11 +112,14 @@ func (n *Node) commitLoop() {
 
 // collectBatch returns first and the other waiting proposals within the limits of an entry. It rejects commands that
 // fail FSM.Precheck. All earlier batches have been applied by now, so only other commands of the same batch are missing
-// from this check.
-func (n *Node) collectBatch(first *proposal) []*proposal {
-	batch := make([]*proposal, 0, 1+len(n.queue))
+// from this check. A fsm.Conditional has to see those too, so it is returned as next, to begin the following batch.
+func (n *Node) collectBatch(first *proposal) (batch []*proposal, next *proposal) {
+	batch = make([]*proposal, 0, 1+len(n.queue))
 	size := 0
 	for p := first; ; {
+		if _, conditional := p.cmd.(fsm.Conditional); conditional && len(batch) > 0 {
+			return batch, p
+		}
 		if p.claimed.CompareAndSwap(false, true) {
 			if err := n.fsm.Precheck(p.cmd); err != nil {
 				p.done <- outcome{err: err}
@@ -122,12 +129,12 @@ func (n *Node) collectBatch(first *proposal) []*proposal {
 			}
 		}
 		if len(batch) >= maxBatchCommands || size >= maxBatchBytes {
-			return batch
+			return batch, nil
 		}
 		select {
 		case p = <-n.queue:
 		default:
-			return batch
+			return batch, nil
 		}
 	}
 }

@@ -82,6 +82,9 @@ func (s *oneServer) propose(_ context.Context, cmd fsm.Command) (any, uint64, er
 	if s.Down {
 		return nil, 0, errs.New(errs.Unavailable, "no quorum")
 	}
+	if err := s.fsm.CheckCondition(cmd); err != nil {
+		return nil, 0, err
+	}
 	data, err := fsm.Encode(cmd)
 	if err != nil {
 		return nil, 0, err

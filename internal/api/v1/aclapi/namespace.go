@@ -43,17 +43,13 @@ func (e *Namespaces) Set(ctx context.Context, caller acl.Caller, name string, n 
 	e.setting.Lock()
 	defer e.setting.Unlock()
 	tx := e.Store.Read()
-	if cas != nil {
-		old, err := tx.Namespace(nil, n.Partition, n.Name)
-		if err != nil {
-			return nil, err
-		}
-		if old == nil {
-			old = &tenancy.Namespace{}
-		}
-		if err := operation.CheckIndex(cas, old.ModifyIndex); err != nil {
-			return nil, err
-		}
+	read := func(tx *state.Tx) (*tenancy.Namespace, error) { return tx.Namespace(nil, n.Partition, n.Name) }
+	old, err := read(tx)
+	if err != nil {
+		return nil, err
+	}
+	if err := operation.CheckRow(cas, old); err != nil { // before the errors about a replacement that the caller does not want
+		return nil, err
 	}
 	same, err := sameDefaults(tx, &n)
 	if err != nil {
@@ -70,11 +66,12 @@ func (e *Namespaces) Set(ctx context.Context, caller acl.Caller, name string, n 
 	if err := checkNamespace(tx, caller, &n, root); err != nil {
 		return nil, err
 	}
-	if _, err := e.Raft.Propose(ctx, fsm.NamespaceSet{Namespace: n, Management: managementPolicy(n.Scope())}); err != nil {
+	cmd := fsm.NamespaceSet{Namespace: n, Management: managementPolicy(n.Scope())}
+	if err := operation.ProposeIf(ctx, e.Raft, cmd, cas, read); err != nil {
 		return nil, err
 	}
 	tx = e.Store.Read()
-	stored, err := tx.Namespace(nil, n.Partition, n.Name)
+	stored, err := read(tx)
 	if err != nil || stored == nil {
 		return nil, err
 	}
@@ -107,13 +104,13 @@ func sameDefaults(tx *state.Tx, n *tenancy.Namespace) (bool, error) {
 // Delete marks a namespace for deletion: from then on it is unusable, and its content is removed in the background, the
 // namespace last. It needs operator:write, or a rule with write access to the namespace. An unknown namespace is
 // errs.NotFound; a second deletion does nothing.
-func (e *Namespaces) Delete(ctx context.Context, caller acl.Caller, partition, name string) error {
+func (e *Namespaces) Delete(ctx context.Context, caller acl.Caller, partition, name string, cas *uint64) error {
 	s := tenancy.Scope{Partition: partition, Namespace: strings.ToLower(name)}
 	if err := requireManage(caller, s, acl.Write); err != nil {
 		return err
 	}
-	_, err := e.Raft.Propose(ctx, fsm.NamespaceDelete{Partition: s.Partition, Name: s.Namespace, Now: e.Time().UTC()})
-	return err
+	stored := func(tx *state.Tx) (*tenancy.Namespace, error) { return tx.Namespace(nil, s.Partition, s.Namespace) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.NamespaceDelete{Partition: s.Partition, Name: s.Namespace, Now: e.Time().UTC()}, cas, stored)
 }
 
 // requireManage decides about a namespace as an object: the operator permission

@@ -3,7 +3,6 @@ package aclapi
 import (
 	"context"
 	"strings"
-	"sync"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -17,10 +16,7 @@ import (
 
 // Partitions are the operations on admin partitions. The permission is operator, and only rules of the default
 // partition can grant operator.
-type Partitions struct {
-	*operation.Backend
-	setting sync.Mutex // held during Set, so that the partition does not change between the comparison of the index and the replacement
-}
+type Partitions struct{ *operation.Backend }
 
 // Set creates or replaces a partition; a new one gets a default namespace. name is the name in the URL, or "". The
 // permission is operator:write.
@@ -38,34 +34,21 @@ func (e *Partitions) Set(ctx context.Context, caller acl.Caller, name string, p 
 	if err := tenancy.ValidatePartition(p.Name); err != nil {
 		return nil, err
 	}
-	e.setting.Lock()
-	defer e.setting.Unlock()
-	if cas != nil {
-		old, err := e.Store.Read().Partition(nil, p.Name)
-		if err != nil {
-			return nil, err
-		}
-		if old == nil {
-			old = &tenancy.Partition{}
-		}
-		if err := operation.CheckIndex(cas, old.ModifyIndex); err != nil {
-			return nil, err
-		}
-	}
 	s := tenancy.Scope{Partition: p.Name, Namespace: tenancy.DefaultName}
-	if _, err := e.Raft.Propose(ctx, fsm.PartitionSet{Partition: p, Management: managementPolicy(s)}); err != nil {
+	stored := func(tx *state.Tx) (*tenancy.Partition, error) { return tx.Partition(nil, p.Name) }
+	if err := operation.ProposeIf(ctx, e.Raft, fsm.PartitionSet{Partition: p, Management: managementPolicy(s)}, cas, stored); err != nil {
 		return nil, err
 	}
-	return e.Store.Read().Partition(nil, p.Name)
+	return stored(e.Store.Read())
 }
 
 // Delete marks a partition and its namespaces for deletion, like Namespaces.Delete. The permission is operator:write.
-func (e *Partitions) Delete(ctx context.Context, caller acl.Caller, name string) error {
+func (e *Partitions) Delete(ctx context.Context, caller acl.Caller, name string, cas *uint64) error {
 	if err := caller.Require(tenancy.Default, acl.OperatorWrite, ""); err != nil {
 		return err
 	}
-	_, err := e.Raft.Propose(ctx, fsm.PartitionDelete{Name: strings.ToLower(name), Now: e.Time().UTC()})
-	return err
+	stored := func(tx *state.Tx) (*tenancy.Partition, error) { return tx.Partition(nil, strings.ToLower(name)) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.PartitionDelete{Name: strings.ToLower(name), Now: e.Time().UTC()}, cas, stored)
 }
 
 // Read returns a partition. The permission is operator:read; every token may read the own partition. An unknown

@@ -228,7 +228,7 @@ func policyEntry(p *acl.Policy) PolicyEntry {
 
 // Delete removes a policy and thereby all links to the policy. It needs acl:write in the scope. An unknown policy is
 // errs.NotFound.
-func (e *Policies) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string) error {
+func (e *Policies) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string, cas *uint64) error {
 	if err := e.Allow(caller, s, acl.ACLWrite); err != nil {
 		return err
 	}
@@ -246,6 +246,6 @@ func (e *Policies) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scop
 	if operation.BuiltinPolicy(id) {
 		return errs.Errorf(errs.Invalid, "Delete operation not permitted on the builtin %s policy", p.Name)
 	}
-	_, err = e.Raft.Propose(ctx, fsm.PolicyDelete{Scope: s, ID: id})
-	return err
+	stored := func(tx *state.Tx) (*acl.Policy, error) { return tx.Policy(nil, s, id) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.PolicyDelete{Scope: s, ID: id}, cas, stored)
 }

@@ -78,7 +78,11 @@ func (a *API) policyUpdate(r *httpserver.Request) (any, error) {
 
 // policyDelete handles DELETE /v1/acl/policy/:id.
 func (a *API) policyDelete(r *httpserver.Request) (any, error) {
-	return true, a.Policies.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("policy_id"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.Policies.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("policy_id"), cas)
 }
 
 // policyList handles GET /v1/acl/policies.

@@ -159,7 +159,7 @@ func TestPolicy_ReadListDelete(t *testing.T) {
 		{"an existing policy", b.ID, errs.Internal, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			apitest.WantError(t, w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, c.id), c.kind, c.want)
+			apitest.WantError(t, w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, c.id, nil), c.kind, c.want)
 		})
 	}
 }

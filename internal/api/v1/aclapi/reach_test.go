@@ -77,7 +77,7 @@ func testReach(t *testing.T, at tenancy.Scope, strong []acl.Link) {
 		second(w.Roles.Create(apitest.Ctx, admin, acl.Role{Name: "mine", Policies: strong, Scope: s})),
 		second(w.Roles.Update(apitest.Ctx, admin, weak.ID, acl.Role{Name: "weak", Policies: strong, Scope: s}, nil)),
 		second(w.Roles.Update(apitest.Ctx, admin, role.ID, acl.Role{Name: "admins", Scope: s}, nil)),
-		w.Roles.Delete(apitest.Ctx, admin, s, role.ID),
+		w.Roles.Delete(apitest.Ctx, admin, s, role.ID, nil),
 		second(w.Spaces.Set(apitest.Ctx, admin, "", tenancy.Namespace{Name: "new", Partition: s.Partition, ACLs: &tenancy.NamespaceACLs{RoleDefaults: aclapi.TenancyLinks(byRole)}}, nil)),
 	} {
 		if !apitest.Denied(err) {

@@ -223,7 +223,7 @@ func (e *Roles) List(ctx context.Context, caller acl.Caller, req RoleList) ([]ac
 
 // Delete removes a role and thereby all links to the role. It needs acl:write in the scope, and permission for the
 // role's links. An unknown role is errs.NotFound.
-func (e *Roles) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string) error {
+func (e *Roles) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string, cas *uint64) error {
 	if err := e.Allow(caller, s, acl.ACLWrite); err != nil {
 		return err
 	}
@@ -242,6 +242,6 @@ func (e *Roles) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, 
 	if err := operation.CheckGrant(tx, caller, s, r.Policies, nil); err != nil {
 		return err
 	}
-	_, err = e.Raft.Propose(ctx, fsm.RoleDelete{Scope: s, ID: id})
-	return err
+	stored := func(tx *state.Tx) (*acl.Role, error) { return tx.Role(nil, s, id) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.RoleDelete{Scope: s, ID: id}, cas, stored)
 }

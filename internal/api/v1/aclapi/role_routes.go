@@ -53,7 +53,11 @@ func (a *API) roleUpdate(r *httpserver.Request) (any, error) {
 
 // roleDelete handles DELETE /v1/acl/role/:id.
 func (a *API) roleDelete(r *httpserver.Request) (any, error) {
-	return true, a.Roles.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("role_id"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.Roles.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("role_id"), cas)
 }
 
 // roleList handles GET /v1/acl/roles.

@@ -95,10 +95,11 @@ func TestRole_UpdateReadListDelete(t *testing.T) {
 	_, err = read("x", "")
 	apitest.WantError(t, err, errs.Invalid,
 		"failed acl role lookup: index error: UUID must be 36 characters (the given ID is not a valid UUID)")
-	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, apitest.SomeID), errs.NotFound, "Cannot find role to delete")
-	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, "x"), errs.Invalid,
+	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, apitest.SomeID, nil), errs.NotFound,
+		"Cannot find role to delete")
+	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, "x", nil), errs.Invalid,
 		"failed acl role lookup: index error: UUID must be 36 characters (the given ID is not a valid UUID)")
-	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID), errs.Internal, "")
+	apitest.WantError(t, w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID, nil), errs.Internal, "")
 	_, err = read("", "r1")
 	apitest.WantError(t, err, errs.NotFound, "Requested role does not exist: ACL not found")
 }

@@ -17,7 +17,7 @@ func TestNamespace_UnusableAfterDelete(t *testing.T) {
 	policy := w.Policy(team, "p", `acl = "write"`)
 	token := w.Token(team, acl.Token{Policies: []acl.Link{{ID: policy.ID}}})
 	insider := w.Resolve(token.SecretID)
-	if err := w.Spaces.Delete(apitest.Ctx, w.Root, "default", "Team"); err != nil {
+	if err := w.Spaces.Delete(apitest.Ctx, w.Root, "default", "Team", nil); err != nil {
 		t.Fatal(err)
 	}
 	_, err := w.Resolver.Resolve(apitest.Ctx, token.SecretID)
@@ -33,7 +33,7 @@ func TestNamespace_UnusableAfterDelete(t *testing.T) {
 	if apitest.Must(n, err)(t); n.DeletedAt == nil || !n.DeletedAt.Equal(w.Clock) {
 		t.Errorf("read %+v", n)
 	}
-	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "team"), 0, "")
+	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "team", nil), 0, "")
 }
 
 func TestPartition_UnusableAfterDelete(t *testing.T) {
@@ -41,7 +41,7 @@ func TestPartition_UnusableAfterDelete(t *testing.T) {
 	s := w.In("east", "team")
 	token := w.Token(s, acl.Token{})
 	rooted := w.Token(s.PartitionRoot(), acl.Token{})
-	if err := w.Parts.Delete(apitest.Ctx, w.Root, "EAST"); err != nil {
+	if err := w.Parts.Delete(apitest.Ctx, w.Root, "EAST", nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, secret := range []*acl.Token{token, rooted} {
@@ -72,17 +72,18 @@ func TestNamespace_DeletePermissions(t *testing.T) {
 		{"a rule that manages the namespace", manager, true, false},
 		{"operator:write", w.Root, true, true},
 	} {
-		err := w.Spaces.Delete(apitest.Ctx, c.caller, "default", "team")
+		err := w.Spaces.Delete(apitest.Ctx, c.caller, "default", "team", nil)
 		if apitest.Denied(err) == c.namespace {
 			t.Errorf("%s: namespace: %v", c.name, err)
 		}
-		err = w.Parts.Delete(apitest.Ctx, c.caller, "east")
+		err = w.Parts.Delete(apitest.Ctx, c.caller, "east", nil)
 		if apitest.Denied(err) == c.partition {
 			t.Errorf("%s: partition: %v", c.name, err)
 		}
 	}
-	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "default"), errs.Invalid, `Cannot delete the "default" namespace`)
-	apitest.WantError(t, w.Parts.Delete(apitest.Ctx, w.Root, "default"), errs.Invalid, `Cannot delete the "default" partition`)
-	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "x"), errs.NotFound, "Namespace not found")
-	apitest.WantError(t, w.Parts.Delete(apitest.Ctx, w.Root, "x"), errs.NotFound, "Partition not found")
+	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "default", nil), errs.Invalid,
+		`Cannot delete the "default" namespace`)
+	apitest.WantError(t, w.Parts.Delete(apitest.Ctx, w.Root, "default", nil), errs.Invalid, `Cannot delete the "default" partition`)
+	apitest.WantError(t, w.Spaces.Delete(apitest.Ctx, w.Root, "default", "x", nil), errs.NotFound, "Namespace not found")
+	apitest.WantError(t, w.Parts.Delete(apitest.Ctx, w.Root, "x", nil), errs.NotFound, "Partition not found")
 }

@@ -69,7 +69,11 @@ func (a *API) partitionRead(r *httpserver.Request) (any, error) {
 
 // partitionDelete handles DELETE /v1/partition/:name.
 func (a *API) partitionDelete(r *httpserver.Request) (any, error) {
-	return httpserver.Empty{}, a.Partitions.Delete(r.Context(), r.Caller, r.PathValue("partition"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return httpserver.Empty{}, a.Partitions.Delete(r.Context(), r.Caller, r.PathValue("partition"), cas)
 }
 
 // partitionList handles GET /v1/partitions.
@@ -102,7 +106,11 @@ func (a *API) namespaceRead(r *httpserver.Request) (any, error) {
 
 // namespaceDelete handles DELETE /v1/namespace/:name.
 func (a *API) namespaceDelete(r *httpserver.Request) (any, error) {
-	return httpserver.Empty{}, a.Namespaces.Delete(r.Context(), r.Caller, r.Scope.Partition, r.PathValue("namespace"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return httpserver.Empty{}, a.Namespaces.Delete(r.Context(), r.Caller, r.Scope.Partition, r.PathValue("namespace"), cas)
 }
 
 // namespaceList handles GET /v1/namespaces.

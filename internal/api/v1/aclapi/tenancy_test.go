@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
@@ -18,27 +17,21 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// A change without an index that arrives during a change with an index is stored afterwards, and stays.
+// A change without an index that arrives during a change with an index stays.
 func TestPartition_ChangeDuringCheckAndSet(t *testing.T) {
 	w := apitest.NewWorld(t)
 	set := func(description string, cas *uint64) *tenancy.Partition {
 		return apitest.Must(w.Parts.Set(apitest.Ctx, w.Root, "p1", tenancy.Partition{Description: description}, cas))(t)
 	}
 	index := set("first", nil).ModifyIndex
-	stored := make(chan struct{})
 	w.Raft.Before = func(fsm.Command) {
 		w.Raft.Before = nil
-		go func() {
-			defer close(stored)
-			set("without an index", nil)
-		}()
-		select {
-		case <-stored:
-		case <-time.After(100 * time.Millisecond): // it waits for the change under way
-		}
+		set("without an index", nil)
 	}
-	set("with an index", &index)
-	<-stored
+	_, err := w.Parts.Set(apitest.Ctx, w.Root, "p1", tenancy.Partition{Description: "with an index"}, &index)
+	if errs.KindOf(err) != errs.Conflict {
+		t.Errorf("the later write: %v, want a conflict", err)
+	}
 	if p, _, err := w.Parts.Read(apitest.Ctx, w.Root, "p1", operation.Read{}); err != nil || p.Description != "without an index" {
 		t.Errorf("stored %+v, %v", p, err)
 	}
@@ -100,7 +93,7 @@ func TestNamespace_CreatedWithPolicy(t *testing.T) {
 	for _, at := range []tenancy.Scope{s, s.PartitionRoot()} {
 		policy, _, err := w.Policies.Read(apitest.Ctx, w.Root, aclapi.PolicyRead{Scope: at, Name: "namespace-management"})
 		p := apitest.Must(policy, err)(t)
-		if err := w.Policies.Delete(apitest.Ctx, w.Root, at, p.ID); err != nil {
+		if err := w.Policies.Delete(apitest.Ctx, w.Root, at, p.ID, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

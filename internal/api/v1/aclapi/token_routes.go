@@ -137,7 +137,11 @@ func (a *API) tokenClone(r *httpserver.Request) (any, error) {
 
 // tokenDelete handles DELETE /v1/acl/token/:accessor.
 func (a *API) tokenDelete(r *httpserver.Request) (any, error) {
-	return true, a.Tokens.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("accessor"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.Tokens.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("accessor"), cas)
 }
 
 // tokenList handles GET /v1/acl/tokens.

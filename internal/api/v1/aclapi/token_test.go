@@ -131,7 +131,7 @@ func TestToken_LinksAfterRename(t *testing.T) {
 		t.Errorf("policies after the rename: %v", got)
 	}
 	for _, err := range []error{
-		w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, p.ID), w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID),
+		w.Policies.Delete(apitest.Ctx, w.Root, tenancy.Default, p.ID, nil), w.Roles.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID, nil),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -323,7 +323,7 @@ func TestToken_Delete(t *testing.T) {
 		{"the same again", token.AccessorID, errs.NotFound, "Cannot find token to delete"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			apitest.WantError(t, w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, c.accessor), c.kind, c.want)
+			apitest.WantError(t, w.Tokens.Delete(apitest.Ctx, w.Root, tenancy.Default, c.accessor, nil), c.kind, c.want)
 		})
 	}
 }

@@ -149,7 +149,7 @@ func (e *Tokens) Clone(ctx context.Context, caller acl.Caller, accessor string, 
 }
 
 // Delete removes a token. It needs acl:write in the scope. An unknown token is errs.NotFound.
-func (e *Tokens) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, accessor string) error {
+func (e *Tokens) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, accessor string, cas *uint64) error {
 	if err := e.Allow(caller, s, acl.ACLWrite); err != nil {
 		return err
 	}
@@ -170,6 +170,6 @@ func (e *Tokens) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope,
 	if t == nil {
 		return reason.With(reason.ACLObjectNotFound, errs.New(errs.NotFound, "Cannot find token to delete"))
 	}
-	_, err = e.Raft.Propose(ctx, fsm.TokenDelete{Scope: s, AccessorID: accessor})
-	return err
+	stored := func(tx *state.Tx) (*acl.Token, error) { return tx.Token(nil, s, accessor) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.TokenDelete{Scope: s, AccessorID: accessor}, cas, stored)
 }

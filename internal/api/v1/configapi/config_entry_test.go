@@ -248,7 +248,7 @@ func TestIntentions_Permissions(t *testing.T) {
 		}
 		bare("put", w.Intentions.Put(apitest.Ctx, caller, db, from("web", configentry.Allow), nil), c.writes)
 		bare("update", w.Intentions.Update(apitest.Ctx, caller, id, db, from("web", configentry.Allow)), c.writes)
-		bare("delete what is not there", w.Intentions.Delete(apitest.Ctx, caller, end(tenancy.Default, "x"), db, ""), c.writes)
+		bare("delete what is not there", w.Intentions.Delete(apitest.Ctx, caller, end(tenancy.Default, "x"), db, "", nil), c.writes)
 		if !c.writes {
 			_, err = w.Intentions.Create(apitest.Ctx, caller, db, from("new", configentry.Allow))
 			bare("create", err, false)

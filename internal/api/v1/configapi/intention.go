@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"strings"
-	"sync"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -26,8 +25,6 @@ import (
 type Intentions struct {
 	*operation.Backend
 	DefaultPolicy string // "allow" or "deny", where no intention says anything; "" is as for ACLs
-
-	setting sync.RWMutex // locked while Put compares an index and replaces the intention, read-locked during other writes
 }
 
 // writeDenial returns the error for a missing intention:write. Consul's text for these operations does not name the permission.
@@ -247,26 +244,19 @@ func (e *Intentions) Put(ctx context.Context, caller acl.Caller, to configentry.
 	if err != nil {
 		return err
 	}
-	if cas != nil {
-		e.setting.Lock()
-		defer e.setting.Unlock()
-		entry, _, err := e.Store.Read().ConfigEntry(nil, configentry.KindServiceIntentions, to.Scope, to.Name)
-		if err != nil {
-			return err
+	cmd := fsm.IntentionSet{Destination: to, Source: s, Now: e.Time().UTC(), Author: caller.Author()}
+	return operation.ProposeIf(ctx, e.Raft, cmd, cas, entryWith(s.Service(), to))
+}
+
+// entryWith returns the lookup of the entry that contains an intention, and whose index is that of the intention.
+func entryWith(source, to configentry.Service) func(*state.Tx) (*configentry.Entry, error) {
+	return func(tx *state.Tx) (*configentry.Entry, error) {
+		entry, _, err := tx.ConfigEntry(nil, configentry.KindServiceIntentions, to.Scope, to.Name)
+		if entry.Source(source) == nil {
+			return nil, err
 		}
-		stored := uint64(0)
-		if entry.Source(configentry.Service{Scope: s.Scope(), Name: s.Name, Peer: s.Peer}) != nil {
-			stored = entry.ModifyIndex
-		}
-		if err := operation.CheckIndex(cas, stored); err != nil {
-			return err
-		}
-	} else {
-		e.setting.RLock()
-		defer e.setting.RUnlock()
+		return entry, err
 	}
-	_, err = e.Raft.Propose(ctx, fsm.IntentionSet{Destination: to, Source: s, Now: e.Time().UTC(), Author: caller.Author()})
-	return err
 }
 
 // Create creates a new intention and returns its ID. An existing intention is an error.
@@ -338,24 +328,28 @@ func (e *Intentions) writable(caller acl.Caller, id string) (*configentry.Entry,
 
 // Delete removes the intention with exactly this source and destination; with a sameness group, the one for the source in
 // its members.
-func (e *Intentions) Delete(ctx context.Context, caller acl.Caller, source, destination configentry.Service, group string) error {
+func (e *Intentions) Delete(ctx context.Context, caller acl.Caller, source, destination configentry.Service, group string,
+	cas *uint64,
+) error {
 	if !caller.Allowed(destination.Scope, acl.IntentionWrite, destination.Name) {
 		return writeDenial(caller, destination.Scope, destination.Name)
 	}
 	if group != "" {
 		entry, _, err := e.Store.Read().ConfigEntry(nil, configentry.KindServiceIntentions, destination.Scope, destination.Name)
-		if err != nil || sourceIn(entry, source, group) == nil {
+		if err != nil {
 			return err
+		}
+		if sourceIn(entry, source, group) == nil {
+			return operation.CheckIndex(cas, 0)
 		}
 	}
 	source = source.AsSource(destination, group)
-	return e.proposeDelete(ctx, fsm.IntentionDelete{Destination: destination, Source: source, Author: caller.Author()})
+	return e.proposeDelete(ctx, fsm.IntentionDelete{Destination: destination, Source: source, Author: caller.Author()}, cas)
 }
 
-func (e *Intentions) proposeDelete(ctx context.Context, cmd fsm.IntentionDelete) error {
+func (e *Intentions) proposeDelete(ctx context.Context, cmd fsm.IntentionDelete, cas *uint64) error {
 	cmd.KeepJWT = true
-	_, err := e.Raft.Propose(ctx, cmd)
-	return err
+	return operation.ProposeIf(ctx, e.Raft, cmd, cas, entryWith(cmd.Source, cmd.Destination))
 }
 
 // DeleteByID removes the intention with an ID.
@@ -368,7 +362,8 @@ func (e *Intentions) DeleteByID(ctx context.Context, caller acl.Caller, id strin
 	if err != nil || s == nil {
 		return err
 	}
-	return e.proposeDelete(ctx, fsm.IntentionDelete{Destination: entry.Destination(), Source: s.Service(), IfID: id, Author: caller.Author()})
+	cmd := fsm.IntentionDelete{Destination: entry.Destination(), Source: s.Service(), IfID: id, Author: caller.Author()}
+	return e.proposeDelete(ctx, cmd, nil)
 }
 
 // normalizedSource returns s in its stored form, or an error for expensive patterns.

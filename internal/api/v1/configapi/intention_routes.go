@@ -276,8 +276,12 @@ func (a *API) intentionDelete(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
 	return true, a.writeIntention(r, req.Destination, nil, func() error {
-		return a.Intentions.Delete(r.Context(), r.Caller, req.Source, req.Destination, req.SamenessGroup)
+		return a.Intentions.Delete(r.Context(), r.Caller, req.Source, req.Destination, req.SamenessGroup, cas)
 	})
 }
 

@@ -140,14 +140,14 @@ func TestCreateNamespace_DeletedStaysDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := w.Roles.Delete(t.Context(), admin, shop, role().ID); err != nil {
+	if err := w.Roles.Delete(t.Context(), admin, shop, role().ID, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.CreateNamespace(t.Context(), caller, own, "shop"); err != nil || role() != nil {
 		t.Errorf("SAFETY: CreateNamespace() = %v, and the deleted role is %v, want neither", err, role())
 	}
 
-	if err := w.Spaces.Delete(t.Context(), admin, "default", "shop"); err != nil {
+	if err := w.Spaces.Delete(t.Context(), admin, "default", "shop", nil); err != nil {
 		t.Fatal(err)
 	}
 	err := a.CreateNamespace(t.Context(), caller, own, "shop")

@@ -66,7 +66,7 @@ func TestMissingKeys_WokenByAnyChange(t *testing.T) {
 		{"something else changes", func(w *apitest.KvWorld) { w.Policy(team, "p", "") }, false, 0},
 		{"a snapshot is restored", func(w *apitest.KvWorld) { w.Restore() }, true, 0},
 		{"the namespace is deleted", func(w *apitest.KvWorld) {
-			if err := w.Spaces.Delete(apitest.Ctx, w.Root, "default", "team"); err != nil {
+			if err := w.Spaces.Delete(apitest.Ctx, w.Root, "default", "team", nil); err != nil {
 				t.Error(err)
 			}
 			w.Propose(fsm.NamespacePurge{Scope: team, Limit: 100})

@@ -3,7 +3,6 @@ package loginapi
 import (
 	"context"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-memdb"
@@ -24,7 +23,6 @@ var errNoAuthMethod = errs.Errorf(errs.NotFound, "Requested auth method does not
 type AuthMethods struct {
 	*operation.Backend
 	Verifiers *Verifiers
-	createMu  sync.Mutex // held during the creation of a method with an index
 }
 
 // AuthMethodRead is a request for an auth method.
@@ -73,14 +71,8 @@ func (e *AuthMethods) Set(ctx context.Context, caller acl.Caller, name string, m
 	if err != nil {
 		return nil, err
 	}
-	cmd := fsm.AuthMethodSet{}
-	if cas != nil {
-		if old != nil {
-			cmd.IfIndex = old.ModifyIndex
-		}
-		if err := operation.CheckIndex(cas, cmd.IfIndex); err != nil {
-			return nil, err
-		}
+	if err := operation.CheckRow(cas, old); err != nil { // before the errors and effects of a replacement that the caller does not want
+		return nil, err
 	}
 	if old != nil && m.Type == "" {
 		m.Type = old.Type
@@ -97,17 +89,11 @@ func (e *AuthMethods) Set(ctx context.Context, caller acl.Caller, name string, m
 			return nil, errs.Errorf(errs.Invalid, "Invalid Auth Method: %w", err)
 		}
 	}
-	if cas != nil && old == nil { // the command has no condition for this
-		e.createMu.Lock()
-		defer e.createMu.Unlock()
-		if now, err := e.Store.Read().AuthMethod(nil, m.Scope, m.Name); err != nil {
-			return nil, err
-		} else if now != nil {
-			return nil, operation.CheckIndex(cas, now.ModifyIndex)
-		}
+	cmd := fsm.AuthMethodSet{Method: m}
+	if cas != nil {
+		cmd.IfIndex = *cas
 	}
-	cmd.Method = m
-	if err := e.propose(ctx, old, cmd); err != nil {
+	if err := e.propose(ctx, old, cmd, cas); err != nil {
 		return nil, err
 	}
 	stored, err := e.Store.Read().AuthMethod(nil, m.Scope, m.Name)
@@ -216,7 +202,7 @@ func authMethodEntry(m *authmethod.Method) AuthMethodEntry {
 
 // Delete removes an auth method with the binding rules and all tokens from logins. The permission is acl:write in the
 // scope. The error for an unknown method is errs.NotFound.
-func (e *AuthMethods) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, name string) error {
+func (e *AuthMethods) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, name string, cas *uint64) error {
 	if err := e.Allow(caller, s, acl.ACLWrite); err != nil {
 		return err
 	}
@@ -227,6 +213,6 @@ func (e *AuthMethods) Delete(ctx context.Context, caller acl.Caller, s tenancy.S
 	if m == nil {
 		return reason.With(reason.ACLObjectNotFound, errs.New(errs.NotFound, "Cannot find auth method to delete"))
 	}
-	_, err = e.Raft.Propose(ctx, fsm.AuthMethodDelete{Scope: s, Name: name})
-	return err
+	stored := func(tx *state.Tx) (*authmethod.Method, error) { return tx.AuthMethod(nil, s, name) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.AuthMethodDelete{Scope: s, Name: name}, cas, stored)
 }

@@ -54,7 +54,11 @@ func (a *API) authMethodRead(r *httpserver.Request) (any, error) {
 
 // authMethodDelete handles DELETE /v1/acl/auth-method/:name.
 func (a *API) authMethodDelete(r *httpserver.Request) (any, error) {
-	return true, a.AuthMethods.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("auth_method"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.AuthMethods.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("auth_method"), cas)
 }
 
 // authMethodList handles GET /v1/acl/auth-methods.

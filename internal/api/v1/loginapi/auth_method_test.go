@@ -70,8 +70,8 @@ func TestAuthMethod_ReadListDelete(t *testing.T) {
 	if text := apitest.AsJSON(t, list); strings.Contains(text, "Config") {
 		t.Errorf("list shows Config: %s", text)
 	}
-	apitest.WantError(t, w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "x"), errs.NotFound, "Cannot find auth method to delete")
-	apitest.WantError(t, w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "M"), errs.Internal, "")
+	apitest.WantError(t, w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "x", nil), errs.NotFound, "Cannot find auth method to delete")
+	apitest.WantError(t, w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "M", nil), errs.Internal, "")
 	_, err = w.Resolver.Resolve(apitest.Ctx, login.SecretID)
 	apitest.WantError(t, err, errs.Denied, "ACL not found")
 	rules, _, err := w.Rules.List(apitest.Ctx, w.Root, loginapi.BindingRuleList{Scope: tenancy.Default})
@@ -113,23 +113,13 @@ func TestAuthMethod_CreatedTwiceWithCheckAndSet(t *testing.T) {
 		_, err := w.Methods.Set(apitest.Ctx, w.Root, "", authmethod.Method{Name: "m", Type: "aws-iam", Scope: tenancy.Default}, new(uint64))
 		return err
 	}
-	second := make(chan error, 1)
 	w.Raft.Before = func(fsm.Command) {
 		w.Raft.Before = nil
-		done := make(chan struct{})
-		go func() {
-			second <- create()
-			close(done)
-		}()
-		select {
-		case <-done:
-		case <-time.After(100 * time.Millisecond): // it waits for the change under way
+		if err := create(); err != nil {
+			t.Error(err)
 		}
 	}
-	if err := create(); err != nil {
-		t.Error(err)
-	}
-	if err := <-second; errs.KindOf(err) != errs.Conflict {
-		t.Errorf("the second: %v", err)
+	if err := create(); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("the later write: %v, want a conflict", err)
 	}
 }

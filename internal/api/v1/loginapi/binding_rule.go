@@ -226,7 +226,7 @@ func (e *BindingRules) List(ctx context.Context, caller acl.Caller, req BindingR
 
 // Delete removes a binding rule. Existing tokens keep their links. The permission is acl:write in the scope. The error
 // for an unknown rule is errs.NotFound.
-func (e *BindingRules) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string) error {
+func (e *BindingRules) Delete(ctx context.Context, caller acl.Caller, s tenancy.Scope, id string, cas *uint64) error {
 	if err := e.Allow(caller, s, acl.ACLWrite); err != nil {
 		return err
 	}
@@ -241,6 +241,6 @@ func (e *BindingRules) Delete(ctx context.Context, caller acl.Caller, s tenancy.
 	if r == nil {
 		return reason.With(reason.ACLObjectNotFound, errs.New(errs.NotFound, "Cannot find binding rule to delete"))
 	}
-	_, err = e.Raft.Propose(ctx, fsm.BindingRuleDelete{Scope: s, ID: id})
-	return err
+	stored := func(tx *state.Tx) (*authmethod.BindingRule, error) { return tx.BindingRule(nil, s, id) }
+	return operation.ProposeIf(ctx, e.Raft, fsm.BindingRuleDelete{Scope: s, ID: id}, cas, stored)
 }

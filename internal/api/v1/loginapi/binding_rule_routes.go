@@ -52,7 +52,11 @@ func (a *API) bindingRuleUpdate(r *httpserver.Request) (any, error) {
 
 // bindingRuleDelete handles DELETE /v1/acl/binding-rule/:id.
 func (a *API) bindingRuleDelete(r *httpserver.Request) (any, error) {
-	return true, a.BindingRules.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("binding_rule"))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.BindingRules.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("binding_rule"), cas)
 }
 
 // bindingRuleList handles GET /v1/acl/binding-rules.

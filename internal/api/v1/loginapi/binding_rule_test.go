@@ -101,8 +101,9 @@ func TestBindingRule_UpdateReadListDelete(t *testing.T) {
 	_, err = read("x")
 	apitest.WantError(t, err, errs.Invalid,
 		"failed acl binding rule lookup: index error: UUID must be 36 characters (the given ID is not a valid UUID)")
-	apitest.WantError(t, w.Rules.Delete(apitest.Ctx, w.Root, tenancy.Default, apitest.SomeID), errs.NotFound, "Cannot find binding rule to delete")
-	apitest.WantError(t, w.Rules.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID), errs.Internal, "")
+	apitest.WantError(t, w.Rules.Delete(apitest.Ctx, w.Root, tenancy.Default, apitest.SomeID, nil), errs.NotFound,
+		"Cannot find binding rule to delete")
+	apitest.WantError(t, w.Rules.Delete(apitest.Ctx, w.Root, tenancy.Default, r.ID, nil), errs.Internal, "")
 	_, err = read(r.ID)
 	apitest.WantError(t, err, errs.NotFound, "Requested binding rule does not exist: ACL not found")
 }

@@ -68,7 +68,7 @@ func TestLease_SameAccessor(t *testing.T) {
 	apitest.WantError(t, err, errs.Invalid,
 		`auth method "m" reports no unique ID for the caller, so the login cannot use IdempotencyKey or LeaseMetaKey`)
 
-	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m"); err != nil {
+	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m", nil); err != nil {
 		t.Fatal(err)
 	}
 	w.AddLeaseMethod("m", time.Hour, lease)
@@ -380,7 +380,7 @@ func TestRenew_Invalid(t *testing.T) {
 	if changed != 1 || got.Description != "new" {
 		t.Errorf("a renewal beside an update: %s", apitest.AsJSON(t, got))
 	}
-	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m"); err != nil {
+	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m", nil); err != nil {
 		t.Fatal(err)
 	}
 	_, err = w.Tokens.Renew(apitest.Ctx, live)

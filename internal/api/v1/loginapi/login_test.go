@@ -240,7 +240,7 @@ func TestCVE_2026_46405_FailedLogin(t *testing.T) {
 // A login fails if its method is deleted or changed during the login.
 func TestLogin_MethodChanged(t *testing.T) {
 	deleted := func(w *apitest.World) {
-		if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m"); err != nil {
+		if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m", nil); err != nil {
 			w.T.Error(err)
 		}
 	}
@@ -316,7 +316,7 @@ func TestLogin_Namespaces(t *testing.T) {
 	if token := login("entity_name=web"); token.Scope != tenancy.Default {
 		t.Errorf("token in %s", token.Scope)
 	}
-	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m"); err != nil {
+	if err := w.Methods.Delete(apitest.Ctx, w.Root, tenancy.Default, "m", nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.Resolver.Resolve(apitest.Ctx, token.SecretID); !errors.Is(err, acl.ErrNotFound) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -69,14 +70,15 @@ func (e *Logins) checkMapping(p *loginPlan) error {
 
 // propose stores an auth method in place of old, which may be nil, and deletes the tokens of people who lose a role by it.
 // They are deleted before the write, since no client repeats a write that has succeeded, and after it for logins in between.
-func (e *AuthMethods) propose(ctx context.Context, old *authmethod.Method, cmd fsm.AuthMethodSet) error {
+func (e *AuthMethods) propose(ctx context.Context, old *authmethod.Method, cmd fsm.AuthMethodSet, cas *uint64) error {
 	forPeople := old != nil && old.HasConfigKey(people.ConfigKey)
 	if forPeople {
 		if err := e.endUnmapped(ctx, &cmd.Method); err != nil {
 			return err
 		}
 	}
-	if _, err := e.Raft.Propose(ctx, cmd); err != nil || !forPeople {
+	stored := func(tx *state.Tx) (*authmethod.Method, error) { return tx.AuthMethod(nil, cmd.Method.Scope, cmd.Method.Name) }
+	if err := operation.ProposeIf(ctx, e.Raft, cmd, cas, stored); err != nil || !forPeople {
 		return err
 	}
 	return e.endUnmapped(ctx, &cmd.Method)

@@ -315,7 +315,7 @@ func TestPeering_Partitions(t *testing.T) {
 func TestPartition_DeletedWithPeerings(t *testing.T) {
 	c := newCluster(t, "dc1", idOne)
 	apitest.Must(c.api.GenerateToken(apitest.Ctx, c.Root, peeringapi.TokenRequest{PeerName: "dc2", Scope: c.In("pay", "default")}))(t)
-	if err := c.Parts.Delete(apitest.Ctx, c.Root, "pay"); err != nil {
+	if err := c.Parts.Delete(apitest.Ctx, c.Root, "pay", nil); err != nil {
 		t.Fatal(err)
 	}
 	p := apitest.Must(c.State.Read().Peering(nil, "pay", "dc2"))(t)

@@ -54,8 +54,11 @@ func (a *API) List(ctx context.Context, caller acl.Caller, scope tenancy.Scope, 
 	return active, meta, err
 }
 
-// Set silences a service, and replaces its earlier silence. The service need not have instances.
-func (a *API) Set(ctx context.Context, caller acl.Caller, service configentry.Service, req silence.Request) (*silence.Silence, error) {
+// Set silences a service, and replaces its earlier silence. The service need not have instances. With cas the active silence
+// must have that ModifyIndex, 0 for none.
+func (a *API) Set(ctx context.Context, caller acl.Caller, service configentry.Service, req silence.Request,
+	cas *uint64,
+) (*silence.Silence, error) {
 	if err := caller.RequireRouting(service.Scope); err != nil {
 		return nil, err
 	}
@@ -69,7 +72,7 @@ func (a *API) Set(ctx context.Context, caller acl.Caller, service configentry.Se
 	if author := caller.Author(); author != nil {
 		s.By = author.Name
 	}
-	if err := a.store(ctx, s); err != nil {
+	if err := a.store(ctx, s, cas); err != nil {
 		return nil, err
 	}
 	return a.Store.Read().Silence(s.Scope, s.Service)
@@ -88,8 +91,8 @@ func (a *API) checkName(service configentry.Service) error {
 		"and its namespace and partition are set separately", service.Name)
 }
 
-// End lets the silence of a service expire now. It returns errs.Invalid if there is none.
-func (a *API) End(ctx context.Context, caller acl.Caller, service configentry.Service) error {
+// End lets the silence of a service expire now. It returns errs.Invalid if there is none. cas is as in Set.
+func (a *API) End(ctx context.Context, caller acl.Caller, service configentry.Service, cas *uint64) error {
 	if err := caller.RequireRouting(service.Scope); err != nil {
 		return err
 	}
@@ -102,12 +105,19 @@ func (a *API) End(ctx context.Context, caller acl.Caller, service configentry.Se
 	}
 	ended := *stored
 	ended.Expires = a.Time().UTC().Truncate(time.Second)
-	return a.store(ctx, ended)
+	return a.store(ctx, ended, cas)
 }
 
-func (a *API) store(ctx context.Context, s silence.Silence) error {
-	_, err := a.Raft.Propose(ctx, fsm.SilenceSet{Silence: s, Prune: a.Time().Add(-retention).UTC()})
-	return err
+func (a *API) store(ctx context.Context, s silence.Silence, cas *uint64) error {
+	now := a.Time()
+	active := func(tx *state.Tx) (*silence.Silence, error) {
+		stored, err := tx.Silence(s.Scope, s.Service)
+		if !stored.IsActive(now) {
+			return nil, err
+		}
+		return stored, err
+	}
+	return operation.ProposeIf(ctx, a.Raft, fsm.SilenceSet{Silence: s, Prune: now.Add(-retention).UTC()}, cas, active)
 }
 
 func serviceOf(r *httpserver.Request) configentry.Service {
@@ -125,10 +135,18 @@ func (a *API) set(r *httpserver.Request) (any, error) {
 	if err := r.Decode(httpserver.DecodeFailed, &req); err != nil {
 		return nil, err
 	}
-	return a.Set(r.Context(), r.Caller, serviceOf(r), req)
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return a.Set(r.Context(), r.Caller, serviceOf(r), req, cas)
 }
 
 // end handles DELETE /v1/connect/silences/{service}.
 func (a *API) end(r *httpserver.Request) (any, error) {
-	return true, a.End(r.Context(), r.Caller, serviceOf(r))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.End(r.Context(), r.Caller, serviceOf(r), cas)
 }
