@@ -156,6 +156,9 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 			req.Verified(hint.Principal, hint.Session)
 		}
 		p.steps.setHint(m, hint)
+		if p.steps.Change == "" && givenIdentity == nil {
+			p.steps.Change = p.steps.unverifiedAdvice(err)
+		}
 		return p, p.explainUnbound(err)
 	}
 	if req.Verified != nil {
@@ -175,19 +178,22 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	if now != m {
 		return p, errs.Errorf(errs.Unavailable, "auth method %q was changed during the login: log in again", m.Name)
 	}
-	if err := e.bind(tx, p); err != nil {
-		return p, e.missingAttributesError(tx, p, err)
-	}
-	p.steps.bound = true
+	errRules := e.bind(tx, p)
+	p.token.AuthMethod = m.Name // also if the rules have failed
 	p.token.Description = req.describe()
 	p.namePrincipal()
 	p.token.SetHash()
+
+	// A revocation is reported first, since no change of the rules would admit that login.
 	if err := p.bindTask(tx); err != nil {
 		return p, err
 	}
-	if err := fsm.CheckPerson(tx, &p.token); err != nil {
-		p.steps.Change = "if the person should have access again, run lictor revoke -undo -person with their name"
+	if err := p.checkPerson(tx); err != nil {
 		return p, err
+	}
+	if errRules != nil {
+		p.steps.Cause = cmp.Or(p.steps.Cause, authmethod.CauseRules)
+		return p, e.missingAttributesError(tx, p, errRules)
 	}
 	if givenIdentity == nil {
 		err = p.checkTerms(req)
@@ -202,7 +208,7 @@ func (e *Logins) missingAttributesError(tx *state.Tx, p *loginPlan, err error) e
 		return err
 	}
 	if why := e.checkProvable(tx, p.method, *p.id.Provable); why != nil {
-		p.steps.Change = "log in with a signed AWS request, or change the rule: " + why.Error()
+		p.steps.setCause(authmethod.CauseRules, "log in with a signed AWS request, or change the rule: "+why.Error())
 		return why
 	}
 	return err
@@ -211,6 +217,7 @@ func (e *Logins) missingAttributesError(tx *state.Tx, p *loginPlan, err error) e
 // checkTerms applies the restrictions of the method's LoginPolicy that need a verified identity: single use and leases.
 func (p *loginPlan) checkTerms(req LoginRequest) error {
 	if p.terms.SingleUseTokens && p.id.Proof == "" {
+		p.steps.Change = "log in with a bearer token whose reuse can be detected, or else disable SingleUseTokens on the auth method"
 		return errs.Errorf(errs.Denied,
 			"Permission denied: auth method %q cannot detect the reuse of this bearer token: disable SingleUseTokens on it", p.method.Name)
 	}
@@ -219,6 +226,7 @@ func (p *loginPlan) checkTerms(req LoginRequest) error {
 		return nil
 	}
 	if p.id.UniqueID == "" {
+		p.steps.Change = "log in without IdempotencyKey, and without the Meta that the auth method's LeaseMetaKey names"
 		return errs.Errorf(errs.Invalid,
 			"auth method %q reports no unique ID for the caller, so the login cannot use IdempotencyKey or LeaseMetaKey", p.method.Name)
 	}
@@ -296,7 +304,11 @@ func (e *Logins) bind(tx *state.Tx, p *loginPlan) error {
 		return err
 	}
 	p.token = t
-	return p.steps.withMissingValue(p.token.CheckIdentities(), p.id, p.steps.bindVars...)
+	err = p.token.CheckIdentities()
+	if err != nil {
+		p.steps.Change = "correct the binding rule that grants this, or exclude the identity in its selector"
+	}
+	return p.steps.withMissingValue(err, p.id, p.steps.bindVars...)
 }
 
 // link adds the links in bound to t. Roles and policies are looked up in the token's namespace; missing ones, and roles

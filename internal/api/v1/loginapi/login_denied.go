@@ -199,10 +199,10 @@ func (r *deniedLogins) recent(now time.Time) []*DeniedLogin {
 	return found
 }
 
-// Accepts reports whether the present rules would accept the identity of a denied login.
+// Accepts reports whether the cause of a denied login is gone: the present rules would accept its identity, or its revocation is undone.
 func (e *Logins) Accepts(ctx context.Context, r *DeniedLogin) bool {
-	if r.Identity == nil || r.bound {
-		return false
+	if !r.Cause.IsInRules() {
+		return e.revocationUndone(r)
 	}
 	_, err := e.plan(ctx, LoginRequest{Scope: r.Scope, AuthMethod: r.AuthMethod}, func(v authmethod.Verifier) (authmethod.Identity, error) {
 		return authmethod.IdentityOf(v.Example(), r.Identity.Values)
@@ -256,6 +256,9 @@ func (e *Logins) DeniedLogin(_ context.Context, caller acl.Caller, s tenancy.Sco
 	if refusal != nil && caller.Allowed(refusal.Scope, acl.ACLRead, "") {
 		current := e.withConfigCommand(refusal)
 		current.LoginSteps = current.complete()
+		if e.revocationUndone(refusal) {
+			current.Change = "log in again: the revocation was undone"
+		}
 		return current, nil
 	}
 	if err := e.Allow(caller, s, acl.ACLRead); err != nil {

@@ -16,6 +16,8 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
+	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -32,6 +34,7 @@ type LoginSteps struct {
 	tenancy.Scope
 	Allowed        bool              // the login succeeds
 	Reason         string            `json:",omitempty"` // why the login was denied
+	Cause          authmethod.Cause  `json:",omitempty"` // no-rule, rules or revoked; absent if the denial has another cause
 	Unreachable    string            `json:",omitempty"` // the service that did not respond, such as AWS STS
 	Change         string            `json:",omitempty"` // a possible solution, if known
 	Command        string            `json:",omitempty"` // command for Change
@@ -44,11 +47,11 @@ type LoginSteps struct {
 	Omitted        int               `json:",omitempty"` // number of binding rules not shown
 	Gains          *LoginPermissions `json:",omitempty"` // nil if the login was denied
 
-	rules      []*authmethod.BindingRule // binding rules to show
-	bindVars   []string                  // templates for the variables of the matching templated policies
-	proofFinal bool                      // see authmethod.UsedProof
-	bound      bool                      // whether the rules accepted the login, and the reason of the denial is different
-	settings   map[string]any            // settings that the auth method needs, see authmethod.Hint
+	rules         []*authmethod.BindingRule // binding rules to show
+	bindVars      []string                  // templates for the variables of the matching templated policies
+	proofFinal    bool                      // see authmethod.UsedProof
+	revokedPerson string                    // the name under which the login is revoked
+	settings      map[string]any            // settings that the auth method needs, see authmethod.Hint
 }
 
 // IssuerStep describes a problem of the external server behind an auth method.
@@ -260,6 +263,11 @@ func (b *BindingStep) name(tx *state.Tx, links authmethod.Bindings, method, s te
 
 // explainNoLinks records how a login without any links could get one.
 func (x *LoginSteps) explainNoLinks(s tenancy.Scope) {
+	if x.AuthMethod == people.Method { // a rule for the one identity would bypass the mapping of roles
+		x.setCause(authmethod.CauseRules, "run lictor setup with the file that maps people, which restores their binding rules and roles")
+		return
+	}
+
 	// A controller needs the policy that was generated for its ECS cluster. With any other link it would log in without its permissions.
 	if strings.HasPrefix(x.AuthMethod, ecsstatus.ControllerPrefix) {
 		x.Change = "run lictor setup with the file that lists this controller, which restores its binding rule and policy; " +
@@ -280,6 +288,7 @@ func (x *LoginSteps) explainNoLinks(s tenancy.Scope) {
 			return
 		}
 	}
+	x.Cause = authmethod.CauseNoRule
 	if x.Change == "" {
 		x.Change = "add a binding rule that matches the identity"
 		x.Command = x.bindingRuleCommand()
@@ -291,6 +300,24 @@ func (x *LoginSteps) explainNoLinks(s tenancy.Scope) {
 			}
 		}
 	}
+}
+
+// setCause records the cause of a denial with its solution, in place of those of earlier steps.
+func (x *LoginSteps) setCause(cause authmethod.Cause, change string) {
+	x.Cause, x.Change, x.Command = cause, change, ""
+}
+
+// unverifiedAdvice returns the solution for a failed verification without a hint, "" for a failure of the servers or the client.
+func (x *LoginSteps) unverifiedAdvice(err error) string {
+	switch kind := errs.KindOf(err); {
+	case x.Unreachable != "":
+		return finding.IssuerUnreachable.Definition().Remedy
+	case kind == errs.Throttled:
+		return "let the client retry later"
+	case kind == errs.Internal || kind == errs.Unavailable:
+		return ""
+	}
+	return "if the client is yours, check its credentials and its clock, and compare its login with the settings of the auth method"
 }
 
 // setDenied records the reason for denying the login.

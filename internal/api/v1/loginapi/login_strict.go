@@ -23,6 +23,7 @@ func (p *loginPlan) proofUsedError() error {
 		return fmt.Errorf("%w, and is valid for one login only: %s", fsm.ErrProofUsed, p.steps.Change)
 	}
 	if p.id.SingleUse || !p.singleUse() {
+		p.steps.Change = "create a new bearer token for each login"
 		return fsm.ErrProofUsed
 	}
 	p.steps.Change = p.withWeakerAdvice("create a new bearer token for each login")

@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -19,7 +20,7 @@ func (p *loginPlan) bindTask(tx *state.Tx) error {
 		p.token.ProvenTask = session
 	}
 	if err := fsm.CheckTask(tx, p.token.Task()); err != nil {
-		p.steps.Change = "stop the task, so that ECS starts another one"
+		p.steps.setCause(authmethod.CauseRevoked, "stop the task, so that ECS starts another one")
 		return err
 	}
 	if p.id.Provable == nil { // not a web identity token
@@ -29,7 +30,7 @@ func (p *loginPlan) bindTask(tx *state.Tx) error {
 	for _, identity := range p.token.ServiceIdentities {
 		service := revocation.Service{Name: tenancy.Fold(identity.ServiceName), Scope: p.token.Scope}
 		if slices.ContainsFunc(records, func(r *revocation.Record) bool { return slices.Contains(r.TaskServices, service) }) {
-			p.steps.Change = "log in with a signed AWS request, as tasks with a current image do after this error"
+			p.steps.setCause(authmethod.CauseRevoked, "log in with a signed AWS request, as tasks with a current image do after this error")
 			return reason.With(reason.IAMRequestRequired, errs.Errorf(errs.Denied, "Permission denied: a task of service %s is revoked, "+
 				"and a web identity token does not prove that this is another one: log in with a signed AWS request", service))
 		}
