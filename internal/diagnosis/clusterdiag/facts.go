@@ -6,6 +6,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -21,7 +22,7 @@ type Facts struct {
 
 	Logins       []DeniedLogin // of the last hour, the newest first
 	IAMFallback  time.Time     // when a login has lately used a stored response of IAM
-	Tokens       []Token       // that expire within TokenNotice, and are not from a login
+	Tokens       []acl.Token   // that expire within TokenNotice and are not from a login; without secrets and deleted links
 	RunningTasks []taskrole.RunningTask
 
 	Autopilot *autopilot.State

@@ -17,12 +17,8 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-const (
-	// TokenNotice is the remaining validity at which a token is reported.
-	TokenNotice = 7 * 24 * time.Hour
-	// maxNamedTasks is the number of tasks that a finding names.
-	maxNamedTasks = 10
-)
+// maxNamedTasks is the number of tasks that a finding names.
+const maxNamedTasks = 10
 
 // DeniedLogin is a denied login.
 type DeniedLogin struct {
@@ -31,13 +27,6 @@ type DeniedLogin struct {
 	Unreachable                       string // the service whose outage failed the login, if any
 	tenancy.Scope
 	Time time.Time
-}
-
-// Token is a token that expires.
-type Token struct {
-	AccessorID, Description string
-	tenancy.Scope
-	Expiry time.Time
 }
 
 // deniedLogins reports the last of equal attempts.
@@ -113,18 +102,6 @@ func iamFallback(facts *Facts) []finding.Finding {
 	f := finding.New(finding.IAMFallback, ofPartition(facts.Partition), finding.Values{"days": int(authmethod.IAMFallbackTime.Hours() / 24)})
 	f.Last = facts.IAMFallback.UTC()
 	return []finding.Finding{f}
-}
-
-func expiringTokens(facts *Facts) (found []finding.Finding) {
-	for _, t := range facts.Tokens {
-		subject := finding.Subject{About: finding.AboutToken, Name: t.AccessorID, Scope: t.Scope}
-		f := finding.New(finding.TokenExpires, subject, finding.Values{
-			"id": catalog.ShortID(t.AccessorID), "description": cmp.Or(t.Description, "no description"), "time": timestamp(t.Expiry),
-		})
-		f.Last = t.Expiry.UTC()
-		found = append(found, f)
-	}
-	return found
 }
 
 // untrustedRoles reports running tasks whose next login is expected to fail, once for each service and role.

@@ -27,8 +27,9 @@ var (
 		Code: "token-expires", Group: "tokens", Severity: Warning, Permission: ReadACL,
 		Headline: "Token {id} expires soon",
 		What:     "Token {id} ({description}) expires at {time}",
-		Remedy:   "replace the token",
-		Command:  "consul acl token clone -accessor-id {name}",
+		Remedy: "if it is still needed, create a token with the same grants and lifetime, give its users the new secret, and delete " +
+			"the old token. One that lasts a week or less is listed here from its start",
+		Command: "consul acl token create -partition {partition} -namespace {namespace} -expires-ttl {lifetime} {grants}",
 	})
 	TaskRoleUntrusted = define(Definition{
 		Code: "task-role-untrusted", Group: "task-roles", Severity: Warning, Permission: ReadACL,

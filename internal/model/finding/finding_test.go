@@ -13,8 +13,8 @@ func service(name string) configentry.Service {
 }
 
 func TestNew_UserTextStaysText(t *testing.T) {
-	f := New(TokenExpires, Subject{About: AboutToken, Name: "{id}; rm x"}, Values{"id": "{name}"})
-	if want := "consul acl token clone -accessor-id '{id}; rm x'"; f.Command != want {
+	f := New(LoginDenied, Subject{About: AboutToken, Name: "{id}; rm x"}, Values{"id": "{name}"})
+	if want := "consul acl auth-method explain -login-id '{id}; rm x'"; f.Command != want {
 		t.Errorf("Command = %q, want %q", f.Command, want)
 	}
 }

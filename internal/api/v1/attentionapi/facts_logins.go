@@ -1,6 +1,7 @@
 package attentionapi
 
 import (
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/acl"
 )
@@ -47,13 +48,24 @@ func (l *request) tokens(c *Concern) error {
 		return nil
 	}
 	soon, err := l.tx.TokensExpiring(l.facts.Now.Add(clusterdiag.TokenNotice), maxExpiring)
-	for _, t := range soon {
-		if t.AuthMethod == "" && t.Partition == l.scope.Partition && !t.Expired(l.facts.Now) {
-			fact := clusterdiag.Token{AccessorID: t.AccessorID, Description: t.Description, Scope: t.Scope, Expiry: *t.ExpirationTime}
-			l.facts.Tokens = append(l.facts.Tokens, fact)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	for _, t := range soon {
+		if t.AuthMethod != "" || t.Partition != l.scope.Partition || t.Expired(l.facts.Now) {
+			continue
+		}
+		fact := *t
+		fact.SecretID = ""
+		if fact.Policies, err = operation.ShowPolicies(l.tx, t.Scope, t.Policies); err != nil {
+			return err
+		}
+		if fact.Roles, err = operation.ShowRoles(l.tx, t.Scope, t.Roles); err != nil {
+			return err
+		}
+		l.facts.Tokens = append(l.facts.Tokens, fact)
+	}
+	return nil
 }
 
 func (l *request) taskRoles(c *Concern) (err error) {
