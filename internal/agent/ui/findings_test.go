@@ -153,5 +153,5 @@ func TestOverview_FindingsShowChanges(t *testing.T) {
 			"Resolved":[{"Headline":"api is slow","Since":"2030-01-02T08:00:00Z","Resolved":"2030-01-02T08:30:00Z",`+changes+`}]}]`)
 	}
 	const shown = " 07:59:10 UTC api: 4 tasks became 1 web: no change since then"
-	expectText(t, s.get("/ui/"), "api hangs Calls"+shown, "api is slow lasted 30 min"+shown)
+	expectText(t, s.get("/ui/"), "api hangs Calls"+shown, "api is slow lasted 30 min from 08:00 UTC"+shown)
 }

@@ -31,6 +31,7 @@ type Record struct {
 
 	Repaired        bool `json:",omitempty"` // its cause is gone, while the proxies still count its failed calls
 	EndedByElection bool `json:",omitempty"` // it is resolved, and only an earlier leader has found it
+	Aftermath       bool `json:",omitempty"` // it names no cause, and continues a record that has named one
 
 	// Dated is set once Item.Since is final.
 	Dated bool `json:",omitempty"`

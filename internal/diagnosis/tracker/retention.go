@@ -12,6 +12,8 @@ const (
 	Retention = 24 * time.Hour
 	// maxRecords is the limit for a kind in a partition. The oldest resolved ones go first.
 	maxRecords = 500
+	// maxReturns is the limit for one finding in one outage, whose causes may alternate for hours.
+	maxReturns = 5
 )
 
 // EndedAsEffect reports whether a resolved finding has ended with its cause, or as soon afterwards as the callers' reports allow.
@@ -23,12 +25,19 @@ func (r *Record) EndedAsEffect() bool {
 func retained(records []Record, now time.Time) (kept []Record) {
 	replaced := replacedRecords(records, now)
 	counts := map[string]int{}
+	type findingInOutage struct {
+		key   string
+		since int64
+	}
+	returns := map[findingInOutage]int{}
 	for n := range records {
 		r := &records[n]
 		r.Dated = true
 		r.Closed = r.isResolved() && (r.Closed || r.isStray() || now.Sub(r.Item.Resolved) >= reopenTime)
 		expired := r.isResolved() && now.Sub(r.Item.Resolved) >= Retention
-		if !replaced[r] && !expired && counts[r.Item.Partition] < maxRecords {
+		same := findingInOutage{r.Key, r.Item.Since.Unix()}
+		if !replaced[r] && !expired && counts[r.Item.Partition] < maxRecords && returns[same] < maxReturns {
+			returns[same]++
 			counts[r.Item.Partition]++
 			kept = append(kept, *r)
 		}
@@ -47,7 +56,7 @@ func sortRecords(records []Record) {
 	})
 }
 
-// replacedRecords returns the resolved records that another one stands for, so that the history has an outage once, with its last cause.
+// replacedRecords returns the resolved records that another one stands for, so that the history has each cause of an outage once.
 func replacedRecords(records []Record, now time.Time) map[*Record]bool {
 	var resolved []*Record
 	latest := map[finding.Subject][]*Record{} // those that are current, or have ended in this round
@@ -66,13 +75,13 @@ func replacedRecords(records []Record, now time.Time) map[*Record]bool {
 	for _, r := range resolved {
 		for _, next := range latest[subjectOf(&r.Item)] {
 			switch {
-			case next == r, replaced[r], replaced[next], !next.follows(r):
-			case next.Item.Severity.Compare(r.Item.Severity) >= 0:
+			case next == r, replaced[r], replaced[next], !next.follows(r), next.isSeparateCause(r):
+			case next.Item.Severity.Compare(r.Item.Severity) >= 0 && (!next.Aftermath || r.Item.Cause == unknownCause):
 				replaced[r] = true
 				if !r.EndedAsEffect() {
 					next.Explained = time.Time{} // It now stands for a problem of its own.
 				}
-			case next.isResolved(): // A warning does not replace an error, but the outage has ended with it.
+			case next.isResolved(): // A warning or an aftermath says less, but the failures have ended with it.
 				replaced[next] = true
 				r.Item.Resolved = next.Item.Resolved
 			}
@@ -90,3 +99,22 @@ func (r *Record) follows(resolved *Record) bool {
 	isOlder := resolved.Began.Sub(r.Began) >= reopenTime
 	return sameOutage && !isOlder && (r.repeats(resolved) || r.canReplace(resolved))
 }
+
+// isSeparateCause reports whether a record that follows a resolved one has a cause with a period of its own.
+func (r *Record) isSeparateCause(resolved *Record) bool {
+	if r.Item.CauseStart().Sub(resolved.Item.CauseStart()).Abs() <= sameStart {
+		return false
+	}
+	paused := r.Began.After(resolved.Item.Resolved)
+	switch order := r.Item.Severity.Compare(resolved.Item.Severity); {
+	case r.List != Calls: // The findings of a server or a task are stages of one failure.
+		return paused
+	case order > 0: // An error can begin and end as a warning, since the proxies count a whole minute.
+		return !resolved.isBrief()
+	case order < 0:
+		return paused || !r.isBrief()
+	}
+	return true
+}
+
+func (r *Record) isBrief() bool { return r.isResolved() && r.Item.Resolved.Sub(r.Began) <= changeTime }

@@ -14,6 +14,9 @@ const (
 	reopenTime = time.Minute
 	// sameStart is the time by which the reports and rounds alone can separate two findings.
 	sameStart = 30 * time.Second
+
+	// unknownCause is the Cause of failed calls that no proxy explains.
+	unknownCause = string(callstats.Errors)
 )
 
 // inheritStarts sets Since in the records that have none.
@@ -94,9 +97,14 @@ func (r *Record) inherit(continued []*Record, now time.Time) {
 
 	causeSince := r.Began
 	for _, earlier := range continued {
-		start := cmp.Or(earlier.Item.CauseSince, earlier.Item.Since)
-		if r.keepsCause(earlier, now) && start.Before(causeSince) {
+		if !r.keepsCause(earlier, now) {
+			continue
+		}
+		if start := earlier.Item.CauseStart(); start.Before(causeSince) {
 			causeSince = start
+		}
+		if r.Item.Cause == unknownCause && earlier.hasKnownCause() {
+			r.Aftermath = true
 		}
 	}
 	if causeSince.Sub(r.Item.Since) > sameStart {
@@ -106,14 +114,16 @@ func (r *Record) inherit(continued []*Record, now time.Time) {
 
 // keepsCause reports whether a record shows no other cause than one that it continues.
 func (r *Record) keepsCause(earlier *Record, now time.Time) bool {
-	const unknown = string(callstats.Errors)
-	if r.repeats(earlier) || r.hasSameCause(earlier) || earlier.Item.Cause == unknown {
+	sameCause := r.repeats(earlier) || r.hasSameCause(earlier)
+	if sameCause && !earlier.Aftermath || !earlier.hasKnownCause() {
 		return true
 	}
 	// Callers report failed calls for a minute after the failing tasks have stopped, and only those knew the cause.
 	paused := earlier.isResolved() && earlier.Item.Resolved.Before(now)
-	return r.Item.Cause == unknown && r.Item.Severity == earlier.Item.Severity && !paused
+	return r.Item.Cause == unknownCause && r.Item.Severity.Compare(earlier.Item.Severity) <= 0 && !paused
 }
+
+func (r *Record) hasKnownCause() bool { return r.Item.Cause != unknownCause || r.Aftermath }
 
 // repeats reports whether two records are of the same finding.
 func (r *Record) repeats(earlier *Record) bool {

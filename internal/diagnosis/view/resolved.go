@@ -11,11 +11,11 @@ import (
 func (v *View) Resolved(list tracker.List, partition string, current []finding.Finding, limit int) (resolved []finding.Finding) {
 	starts := map[finding.ID]time.Time{}
 	for _, f := range current {
-		starts[f.ID()] = f.Since
+		starts[f.ID()] = f.CauseStart()
 	}
 	for _, r := range v.State.Records[list] {
 		since, isCurrent := starts[r.Item.ID()]
-		goesOn := r.Item.Resolved.IsZero() || r.AwaitsReports() || isCurrent && since.Equal(r.Item.Since)
+		goesOn := r.Item.Resolved.IsZero() || r.AwaitsReports() || isCurrent && since.Equal(r.Item.CauseStart())
 		elsewhere := list == tracker.Calls && !r.Item.InPartition(partition)
 		if goesOn || elsewhere || len(resolved) == limit || !v.showsResolved(&r) {
 			continue

@@ -182,6 +182,6 @@ func (v *View) recorded(r *tracker.Record) finding.Finding {
 
 // WithChanges adds what has changed for the services of a finding near the start of its cause.
 func (v *View) WithChanges(f finding.Finding) finding.Finding {
-	v.Changes.Attach(v.Now, &v.Reader, &f, cmp.Or(f.CauseSince, f.Since, v.Now))
+	v.Changes.Attach(v.Now, &v.Reader, &f, cmp.Or(f.CauseStart(), v.Now))
 	return f
 }

@@ -144,6 +144,9 @@ type Finding struct {
 	Needs        []Need       `json:"-"` // permissions for objects that the texts describe, beyond that of the code
 }
 
+// CauseStart returns when the leader first found the cause of a finding, which can be later than the start of its outage.
+func (f *Finding) CauseStart() time.Time { return cmp.Or(f.CauseSince, f.Since) }
+
 // String describes the finding for logs and tests. Without it, fmt would print only the subject's scope.
 func (f Finding) String() string { return string(f.Severity) + " " + string(f.Code) + ": " + f.What }
 

@@ -1,7 +1,6 @@
 package finding
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -95,7 +94,7 @@ func (p *Problem) Start() (since, causeSince time.Time) {
 	if p.Cause.Since.Sub(since) <= sameStart {
 		return p.Cause.Since, p.Cause.CauseSince
 	}
-	return since, cmp.Or(p.Cause.CauseSince, p.Cause.Since)
+	return since, p.Cause.CauseStart()
 }
 
 // SharedWith reports whether an effect is only the same finding for another caller, and so does not follow from the cause.

@@ -38,19 +38,7 @@ func (f *findingView) Details() template.HTML {
 }
 
 // Period returns since when the problem exists, or how long it lasted; "" if that is unknown.
-func (f *findingView) Period() string {
-	switch {
-	case f.Since.IsZero():
-		return ""
-	case f.Resolved.IsZero():
-		return frame.FormatPeriod(f.Since, f.CauseSince, f.now)
-	}
-	period := "lasted " + frame.FormatDuration(f.Resolved.Sub(f.Since))
-	if !f.CauseSince.IsZero() {
-		period += ", this cause " + frame.FormatDuration(f.Resolved.Sub(f.CauseSince))
-	}
-	return period
-}
+func (f *findingView) Period() string { return frame.FormatPeriod(&f.Finding, f.now) }
 
 // LastTime returns the time of the last refused login, "" for other problems.
 func (f *findingView) LastTime() string {

@@ -67,9 +67,7 @@ func (f *Finding) AlarmRule() string {
 // AddPeriods adds since when the leader knows each finding.
 func (all Findings) AddPeriods(r *frame.Request) {
 	for _, f := range all {
-		if !f.Since.IsZero() {
-			f.Period = frame.FormatPeriod(f.Since, f.CauseSince, r.Now())
-		}
+		f.Period = frame.FormatPeriod(&f.Finding, r.Now())
 	}
 }
 

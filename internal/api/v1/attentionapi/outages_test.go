@@ -24,10 +24,11 @@ func TestOutage_CauseOfCallsChanges(t *testing.T) {
 		steps         string // of 40 s, each with findings as cause@caller
 		during, after int    // resolved problems in the last step, and after it
 	}{
-		{"one after another", "a@web, b@web, c@web", 0, 1},
-		{"from both sides", "a@web a@batch, b, b, b, b, c@web", 0, 1},
-		{"overlapping", "a, a b, a b c, a c", 0, 1},
-		{"after a pause", "a, , b", 0, 1},
+		{"one after another", "a@web, b@web, c@web", 2, 3},
+		{"from both sides", "a@web a@batch, b, b, b, b, c@web", 3, 4},
+		{"overlapping", "a, a b, a b c, a c", 1, 3},
+		{"after a pause", "a, , b", 1, 2},
+		{"one cause after a pause", "a, , a", 0, 1},
 		{"a warning remains", "a, a, a, a, warning", 1, 1},
 		{"two outages", "a, , , b", 1, 2},
 		{"two callers", "a@web, a@batch", 1, 2},
@@ -84,10 +85,14 @@ func TestOutage_KeepsCauseAfterRepair(t *testing.T) {
 			l.pass(40 * time.Second)
 			found[0].Cause, found[0].What, found[0].Code = string(callstats.NoInstance), "ejected", finding.ProxyHasNoInstance
 			l.pass(lasts)
-			l.want(0, want)
+			earlierCauses := 0
+			if want == "ejected" && cause == callstats.NoService {
+				earlierCauses = 1
+			}
+			l.want(earlierCauses, want)
 			found = nil
 			l.pass(20 * time.Second)
-			if got := l.want(1)[0]; got.What != want {
+			if got := l.want(earlierCauses + 1)[0]; got.What != want {
 				t.Errorf("resolved problem = %+v, want %q", got, want)
 			}
 		}
@@ -118,12 +123,14 @@ func TestOutage_NamesStartOfItsCause(t *testing.T) {
 		l.pass(40 * time.Second)
 		found = []finding.Finding{finding.New(finding.AppErrors, api, nil)}
 		var want time.Time
+		resolved := 0
 		l.pass(20 * time.Second)
 		if isAnotherCause {
 			want = l.Clock
+			resolved = 1
 		}
 		l.pass(time.Minute)
-		if got := l.want(0, "responds with")[0]; !got.Since.Equal(began) || !got.CauseSince.Equal(want) {
+		if got := l.want(resolved, "responds with")[0]; !got.Since.Equal(began) || !got.CauseSince.Equal(want) {
 			t.Errorf("after %s: Since = %v, CauseSince = %v, want %v and %v", first, got.Since, got.CauseSince, began, want)
 		}
 	}

@@ -61,7 +61,7 @@ func (r *result) write(w io.Writer, label string, withDetail bool) {
 		line += " (partition " + r.Partition + ")"
 	}
 	if !r.Since.IsZero() {
-		line += ", since " + r.Since.UTC().Format(timeLayout) + causeSince(r.CauseSince)
+		line += ", since " + cmp.Or(r.CauseSince, r.Since).UTC().Format(timeLayout) + outageSince(r.Since, r.CauseSince)
 	}
 	command.Fprintf(w, "%-8s %s: %s\n", label, r.Check, line)
 
@@ -132,11 +132,12 @@ func (r *result) describeEffects() string {
 }
 
 // causeSince returns when the cause of a finding began, or "" if its outage began with that cause.
-func causeSince(t time.Time) string {
-	if t.IsZero() {
+// outageSince names the start of an outage that has begun with another cause.
+func outageSince(since, causeSince time.Time) string {
+	if causeSince.IsZero() {
 		return ""
 	}
-	return " (this cause since " + t.UTC().Format(timeLayout) + ")"
+	return " (outage since " + since.UTC().Format(timeLayout) + ")"
 }
 
 // writeAdvice omits the calls that are not measured, which are in the closing summary.
@@ -172,8 +173,8 @@ func (o *output) writeLatestResolved(w io.Writer, limit int) {
 			command.Fprintf(w, "%s (see -all)\n", plural.More(len(o.Resolved)-limit))
 			return
 		}
-		lasted := f.Resolved.Sub(f.Since).Round(time.Second)
-		command.Fprintf(w, "%s, for %v%s: %s\n", f.Since.UTC().Format(timeLayout), lasted, causeSince(f.CauseSince), f.What)
+		lasted := f.Resolved.Sub(f.CauseStart()).Round(time.Second)
+		command.Fprintf(w, "%s, for %v%s: %s\n", f.CauseStart().UTC().Format(timeLayout), lasted, outageSince(f.Since, f.CauseSince), f.What)
 	}
 }
 
