@@ -52,7 +52,7 @@ func TestIntention_Origins(t *testing.T) {
 	expectPage(t, s.get(call+"peer:east/default/web"), 200, "web of peer east calls api", "Delete the intention")
 	expectPage(t, s.post(call+"peer:east/default/web", url.Values{"do": {"remove"}}), 303)
 	expectPage(t, s.post(call+"peer:north/default/web", url.Values{"do": {"deny"}}), 303)
-	expectPage(t, s.post("/ui/call?source=default/default/web&destination=peer:west/default/api", url.Values{"do": {"remove"}}), 404)
+	expectPage(t, s.post("/ui/call?source=default/default/web&destination=peer:west/default/api", url.Values{"do": {"remove"}}), 400)
 	for _, source := range []string{"peer:west/default/web", "sameness-group:shops/default/web"} {
 		id := url.QueryEscape(source + ">default/default/api")
 		expectPage(t, s.get("/ui/intention?id="+id), 200, "<h1>web ")

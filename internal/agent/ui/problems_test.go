@@ -121,7 +121,7 @@ func TestSilence_FormNamesWhatIsWrong(t *testing.T) {
 	post := func(duration string) url.Values {
 		return url.Values{"do": {"set"}, "reason": {"a move"}, "duration": {duration}}
 	}
-	expectPage(t, s.post("/ui/silence?name=api", post("2d")), http.StatusBadRequest, "write 48h", `value="a move"`)
+	expectPage(t, s.post("/ui/silence?name=api", post("2 nights")), http.StatusBadRequest, "has to be a duration", `value="a move"`)
 
 	s.logIn(s.Token("viewer", `service_prefix "" { policy = "read" }`))
 	expectPage(t, s.post("/ui/silence?name=api", post("2h")), http.StatusForbidden, "routing:write")

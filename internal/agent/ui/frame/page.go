@@ -159,6 +159,9 @@ func (v *View) Typed(name, stored string) string {
 // Base returns the path of the UI.
 func (r *Request) Base() string { return r.ui.base }
 
+// Datacenter returns the name of the datacenter.
+func (r *Request) Datacenter() string { return r.ui.Datacenter }
+
 // Now returns the current time.
 func (r *Request) Now() time.Time { return r.ui.Now() }
 

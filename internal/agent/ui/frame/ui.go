@@ -199,7 +199,15 @@ func (u *UI) serve(w http.ResponseWriter, r *Request, page *Page) {
 		return
 	}
 	if err != nil {
-		if !u.handleTokenError(w, r, err) {
+		switch {
+		case u.handleTokenError(w, r, err):
+		case view.Problem != "": // the page cannot show its form any more
+			r.Title = "The form has failed"
+			if code < http.StatusInternalServerError {
+				r.Title = "Nothing was saved"
+			}
+			u.render(w, r, code, "problem.html", view)
+		default:
 			u.showError(w, r, err)
 		}
 		return

@@ -2,10 +2,14 @@ package objects
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 var bindingRules = kind{
@@ -33,17 +37,63 @@ var bindingRules = kind{
 			{Name: "description", Label: "Description", Value: b.Description},
 		}}
 		if id != "" {
-			t.Name = string(b.BindType) + " " + b.BindName
+			t.Name = ruleName(b)
+			t.unknown = func() []*frame.Unknown { return []*frame.Unknown{unknownBinding(r, b)} }
 		} else if b.AuthMethod == "" {
 			t.Fields = append([]field{{Name: "method", Label: "Auth method", Required: true}}, t.Fields...)
 		}
 		return t, nil
 	},
 	write: writeBindingRule,
-	remove: func(r *frame.Request, id string) error {
-		_, err := r.Client.ACL().BindingRuleDelete(id, nil)
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		b, _, err := f.Client.ACL().BindingRuleRead(f.id, f.Once())
+		if err == nil && b != nil {
+			logins := loginsOf(f.Request, b.AuthMethod)
+			logins.What = "Logins with the auth method " + b.AuthMethod
+			err = confirmEffects(f.Request, traffic.Effects{
+				Users:  []traffic.Objects{logins},
+				Result: "Their tokens stay as they are. New logins do not get what this rule grants, and fail if no other rule matches.",
+			})
+		}
+		if err == nil {
+			_, err = f.Client.ACL().BindingRuleDelete(f.id, unchanged)
+		}
 		return err
 	},
+}
+
+// unknownBinding returns the notice for a rule whose role, policy or service does not exist, else nil. Logins ignore a missing one.
+func unknownBinding(r *frame.Request, b *api.ACLBindingRule) *frame.Unknown {
+	m, _, err := r.Client.ACL().AuthMethodRead(b.AuthMethod, r.Once())
+	if m == nil || err != nil || strings.Contains(b.BindName, "${") {
+		return nil
+	}
+	q := r.Once()
+	otherNamespaces := len(m.NamespaceRules) > 0 || hasConfigKey(m, "MapNamespaces") || hasConfigKey(m, "TaskRoles")
+	if otherNamespaces && r.Namespace() == tenancy.DefaultName {
+		q.Namespace = tenancy.Wildcard // the name is looked up in the namespace of each token
+	}
+	if b.BindType == api.BindingRuleBindTypeService && q.Namespace == "" {
+		return UnknownService(r, r.PageService(b.BindName))
+	}
+	path := map[api.BindingRuleBindType]string{
+		api.BindingRuleBindTypeRole: "/v1/acl/roles", api.BindingRuleBindTypePolicy: "/v1/acl/policies",
+	}[b.BindType]
+	if path == "" {
+		return nil
+	}
+
+	type listed struct{ ID, Name, Namespace string }
+	var all []listed
+	meta, err := r.Client.Raw().Query(path, &all, q)
+	if err != nil || meta.ResultsFilteredByACLs {
+		return nil
+	}
+	names := namesOf(all, func(one listed) string { return one.Name })
+	return frame.UnknownAmong(string(b.BindType), b.BindName, names, func(name string) string {
+		one := all[slices.Index(names, name)]
+		return r.Link(string(b.BindType), "id", one.ID, "ns", one.Namespace)
+	})
 }
 
 func variableOf(b *api.ACLBindingRule) string {
@@ -53,24 +103,30 @@ func variableOf(b *api.ACLBindingRule) string {
 	return b.BindVars.Name
 }
 
+func ruleName(b *api.ACLBindingRule) string { return string(b.BindType) + " " + b.BindName }
+
 func ruleRow(b *api.ACLBindingRule) row {
-	return row{b.ID, []string{string(b.BindType) + " " + b.BindName, b.AuthMethod, cmp.Or(b.Selector, "every login")}}
+	return row{b.ID, []string{ruleName(b), b.AuthMethod, cmp.Or(b.Selector, "every login")}}
 }
 
-func writeBindingRule(r *frame.Request, id string) (string, error) {
-	acl := r.Client.ACL()
+func writeBindingRule(f *form) (string, error) {
+	acl := f.Client.ACL()
 	made, err := storage[api.ACLBindingRule]{
-		"binding rule", acl.BindingRuleRead, func(b *api.ACLBindingRule) uint64 { return b.ModifyIndex }, acl.BindingRuleCreate, acl.BindingRuleUpdate,
-	}.save(r, id, func(b *api.ACLBindingRule) error {
-		if id == "" {
-			b.AuthMethod = cmp.Or(r.Get("method"), value(r, "method"))
+		acl.BindingRuleRead, func(b *api.ACLBindingRule) uint64 { return b.ModifyIndex }, acl.BindingRuleCreate, acl.BindingRuleUpdate,
+	}.save(f, func(b *api.ACLBindingRule) error {
+		if f.id == "" {
+			b.AuthMethod = cmp.Or(f.Get("method"), f.value("method"))
 		}
-		b.BindType, b.BindName = api.BindingRuleBindType(value(r, "type")), value(r, "bind")
+		variable := variableOf(b)
+		f.setText("type", (*string)(&b.BindType))
+		f.setText("bind", &b.BindName)
+		f.setText("variable", &variable)
+		f.setText("selector", &b.Selector)
+		f.setText("description", &b.Description)
 		b.BindVars = nil
-		if name := value(r, "variable"); name != "" && b.BindType == api.BindingRuleBindTypeTemplatedPolicy { // the browser also sends the variable for other types
-			b.BindVars = &api.ACLTemplatedPolicyVariables{Name: name}
+		if variable != "" && b.BindType == api.BindingRuleBindTypeTemplatedPolicy { // the browser also sends the variable for other types
+			b.BindVars = &api.ACLTemplatedPolicyVariables{Name: variable}
 		}
-		b.Selector, b.Description = value(r, "selector"), value(r, "description")
 		return nil
 	})
 	if err != nil {

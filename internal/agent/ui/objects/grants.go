@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -30,10 +31,18 @@ func linkNames(links []*api.ACLLink, between string) string {
 	return strings.Join(names, between)
 }
 
-func links(r *frame.Request, name string) []*api.ACLLink {
+// editedLinks returns the links in a field. Those that were there before keep their IDs, since a name can be that of two policies.
+func (f *form) editedLinks(name string, before []*api.ACLLink) []*api.ACLLink {
+	if !f.edited(name) {
+		return before
+	}
 	var all []*api.ACLLink
-	for _, line := range lines(r, name) {
-		all = append(all, &api.ACLLink{Name: line})
+	for _, line := range f.lines(name) {
+		link := &api.ACLLink{Name: line}
+		if i := slices.IndexFunc(before, func(l *api.ACLLink) bool { return l.Name == line }); i >= 0 {
+			link = before[i]
+		}
+		all = append(all, link)
 	}
 	return all
 }
@@ -50,9 +59,12 @@ func serviceNames(ids []*api.ACLServiceIdentity, between string) string {
 	return strings.Join(names, between)
 }
 
-func serviceIdentities(r *frame.Request) []*api.ACLServiceIdentity {
+func (f *form) editedServices(before []*api.ACLServiceIdentity) []*api.ACLServiceIdentity {
+	if !f.edited("services") {
+		return before
+	}
 	var all []*api.ACLServiceIdentity
-	for _, line := range lines(r, "services") {
+	for _, line := range f.lines("services") {
 		id := &api.ACLServiceIdentity{}
 		name, datacenters, some := strings.Cut(line, ":")
 		if id.ServiceName = name; some {
@@ -71,9 +83,12 @@ func nodeNames(ids []*api.ACLNodeIdentity, between string) string {
 	return strings.Join(names, between)
 }
 
-func nodeIdentities(r *frame.Request) []*api.ACLNodeIdentity {
+func (f *form) editedNodes(before []*api.ACLNodeIdentity) []*api.ACLNodeIdentity {
+	if !f.edited("nodes") {
+		return before
+	}
 	var all []*api.ACLNodeIdentity
-	for _, line := range lines(r, "nodes") {
+	for _, line := range f.lines("nodes") {
 		name, datacenter, _ := strings.Cut(line, ":")
 		all = append(all, &api.ACLNodeIdentity{NodeName: name, Datacenter: datacenter})
 	}
@@ -92,5 +107,15 @@ func templateNames(templates []*api.ACLTemplatedPolicy) string {
 	return strings.Join(names, ", ")
 }
 
-// normalizeNewlines converts the line breaks of a browser's form to \n.
-func normalizeNewlines(text string) string { return strings.ReplaceAll(text, "\r\n", "\n") }
+// maxCheckedIdentities bounds the reads for the page of a token or role.
+const maxCheckedIdentities = 5
+
+// unknownIdentities returns object.unknown for service identities.
+func unknownIdentities(r *frame.Request, ids []*api.ACLServiceIdentity) func() []*frame.Unknown {
+	return func() (all []*frame.Unknown) {
+		for _, id := range ids[:min(len(ids), maxCheckedIdentities)] {
+			all = append(all, UnknownService(r, r.PageService(id.ServiceName)))
+		}
+		return all
+	}
+}

@@ -32,11 +32,12 @@ var intentions = kind{
 	},
 	read:  readIntention,
 	write: writeIntention,
-	remove: func(r *frame.Request, id string) error {
-		source, destination, _ := strings.Cut(id, ">")
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		r := f.Request
+		source, destination, _ := strings.Cut(f.id, ">")
 		err := confirmIntention(r, source, destination, "delete")
 		if err == nil {
-			_, err = r.Client.Connect().IntentionDeleteExact(source, destination, nil)
+			_, err = r.Client.Connect().IntentionDeleteExact(source, destination, unchanged)
 		}
 		return r.NamePermission(err, acl.IntentionWrite, destination)
 	},
@@ -126,6 +127,13 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		t.Properties = []property{{"Source", from}, {"Destination", to},
 			{"Precedence", strconv.Itoa(i.Precedence) + " of 9; if several intentions match, the one with the highest precedence applies"},
 			{"Changed", formatTime(&i.UpdatedAt)}, {"Last used", readLastUse(r).describe(r, intentionID(i))}}
+		t.unknown = func() []*frame.Unknown {
+			all := []*frame.Unknown{UnknownService(r, destinationOf(i))}
+			if originOf(i) == (intention.Origin{}) {
+				all = slices.Insert(all, 0, UnknownService(r, frame.Service(i.SourcePartition, i.SourceNS, i.SourceName)))
+			}
+			return all
+		}
 	}
 	if len(i.Permissions) > 0 {
 		t.Requests = requestRules(i)
@@ -139,22 +147,23 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 	return t, nil
 }
 
-func writeIntention(r *frame.Request, id string) (string, error) {
+func writeIntention(f *form) (string, error) {
+	r, id := f.Request, f.id
 	connect := r.Client.Connect()
 	put := func(i *api.Intention, w *api.WriteOptions) (*api.Intention, *api.WriteMeta, error) {
 		meta, err := connect.IntentionUpsert(i, w)
 		return i, meta, err
 	}
 	made, err := storage[api.Intention]{
-		"intention", func(id string, q *api.QueryOptions) (*api.Intention, *api.QueryMeta, error) {
+		func(id string, q *api.QueryOptions) (*api.Intention, *api.QueryMeta, error) {
 			source, destination, _ := strings.Cut(id, ">")
 			return connect.IntentionGetExact(source, destination, q)
 		}, func(i *api.Intention) uint64 { return i.ModifyIndex }, put, put,
-	}.save(r, id, func(i *api.Intention) error {
+	}.save(f, func(i *api.Intention) error {
 		if id == "" {
-			origin, source := intention.CutOrigin(value(r, "source"))
+			origin, source := intention.CutOrigin(f.value("source"))
 			i.SourcePeer, i.SourceSamenessGroup = origin.Peer, origin.Group
-			from, to := r.ParseService(source), r.ParseService(value(r, "destination"))
+			from, to := r.ParseService(source), r.ParseService(f.value("destination"))
 			i.SourcePartition, i.SourceNS, i.SourceName = from.Partition, from.Namespace, from.Name
 			if origin != (intention.Origin{}) {
 				if strings.Count(source, "/") > 1 {
@@ -170,7 +179,9 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 				return frame.Conflict("An intention with this source and destination already exists, with the action " + action(there) + ". Edit that intention.")
 			}
 		}
-		i.Action, i.Description = api.IntentionAction(value(r, "action")), value(r, "description")
+		f.setText("action", (*string)(&i.Action))
+		f.setText("description", &i.Description)
+		i.Meta = nil // the route refuses it, and keeps what is stored
 		if i.Action != api.IntentionActionDeny {
 			return nil
 		}
@@ -178,7 +189,7 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 	})
 	if err != nil {
 		_, destination, _ := strings.Cut(id, ">")
-		return "", r.NamePermission(err, acl.IntentionWrite, cmp.Or(destination, value(r, "destination")))
+		return "", r.NamePermission(err, acl.IntentionWrite, cmp.Or(destination, f.value("destination")))
 	}
 	return intentionID(made), nil
 }

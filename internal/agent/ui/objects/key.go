@@ -2,12 +2,9 @@ package objects
 
 import (
 	"cmp"
-	"encoding/base64"
 	"net/url"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/hashicorp/consul/api"
 
@@ -51,8 +48,8 @@ func (p keysPage) Folder(key string) bool { return strings.HasSuffix(key, "/") &
 type keyPage struct {
 	Name   string
 	Folder string // prefix for a new key, and for the link back
-	Value  string // text or base64
-	Binary bool   // Value is base64
+	Value  shownValue
+	Binary bool // text was wanted, and cannot show the value
 	Stored bool
 	Bytes  int
 	Index  uint64
@@ -63,7 +60,7 @@ type keyPage struct {
 func showKey(r *frame.Request) (any, error) {
 	name := r.Get("name")
 	if name == "" {
-		return keyPage{Folder: r.Get("prefix")}, nil
+		return keyPage{Folder: r.Get("prefix"), Value: shownValue{Format: asText}}, nil
 	}
 	r.Title = name
 	p := keyPage{Name: name, Folder: name[:strings.LastIndexByte(name, '/')+1], Done: r.Get("done") != ""}
@@ -75,15 +72,9 @@ func showKey(r *frame.Request) (any, error) {
 		return nil, frame.NotFound("key", name)
 	}
 	p.Stored, p.Bytes, p.Index, p.Lock = true, len(pair.Value), pair.ModifyIndex, pair.Session
-	if p.Value = string(pair.Value); !isEditable(p.Value) {
-		p.Value, p.Binary = base64.StdEncoding.EncodeToString(pair.Value), true
-	}
+	p.Value = showValue(pair.Value, r.Get("as"))
+	p.Binary = r.Get("as") == asText && p.Value.Format != asText
 	return p, nil
-}
-
-// isEditable reports whether a browser's text field returns the text unchanged.
-func isEditable(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(c rune) bool { return unicode.IsControl(c) && c != '\n' && c != '\t' })
 }
 
 func changeKey(r *frame.Request) (string, error) {
@@ -98,43 +89,35 @@ func changeKey(r *frame.Request) (string, error) {
 	if err != nil {
 		return "", frame.Invalid("The form lacks the key's version (modify index). Reload the page and try again.")
 	}
-	pair := &api.KVPair{Key: frame.Segment(name), ModifyIndex: index}
-	if r.PostForm.Get("do") == "delete" {
-		done, _, err := r.Client.KV().DeleteCAS(pair, nil)
-		return r.Link("keys", "prefix", name[:strings.LastIndexByte(name, '/')+1]), conflictError(done, err)
+	pair, conflict := &api.KVPair{}, existsError("key", name)
+	if index > 0 {
+		pair, _, err = r.Client.KV().Get(frame.Segment(name), nil) // for its flags and its value
+		switch {
+		case err != nil:
+			return "", err
+		case pair == nil:
+			return "", deletedError("key")
+		case pair.ModifyIndex != index:
+			return "", errChanged
+		}
+		conflict = errChanged
 	}
-	if pair.Value, err = keyValue(r); err != nil {
-		return "", err
-	}
-	if index > 0 { // keep the flags
-		old, _, err := r.Client.KV().Get(pair.Key, nil)
-		if err != nil {
+	pair.Key = frame.Segment(name)
+
+	write, next := r.Client.KV().DeleteCAS, r.Link("keys", "prefix", name[:strings.LastIndexByte(name, '/')+1])
+	if r.PostForm.Get("do") != "delete" {
+		if pair.Value, err = submittedValue(r, pair.Value); err != nil {
 			return "", err
 		}
-		if old != nil {
-			pair.Flags = old.Flags
+		format := r.PostForm.Get("as")
+		if format == showValue(pair.Value, "").Format {
+			format = ""
 		}
+		write, next = r.Client.KV().CAS, r.Link("key", "name", name, "as", format, "done", "saved")
 	}
-	done, _, err := r.Client.KV().CAS(pair, nil)
-	return r.Link("key", "name", name, "done", "saved"), conflictError(done, err)
-}
-
-func keyValue(r *frame.Request) ([]byte, error) {
-	text := normalizeNewlines(r.PostForm.Get("value"))
-	if r.PostForm.Get("as") != "base64" {
-		return []byte(text), nil
-	}
-	data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
-	if err != nil {
-		return nil, frame.Invalid("The value is not base64: " + err.Error())
-	}
-	return data, nil
-}
-
-func conflictError(done bool, err error) error {
+	done, _, err := write(pair, nil)
 	if err == nil && !done {
-		return frame.Conflict("Another user has changed or created this key since you opened it, so your changes were not saved. " +
-			"Your version is shown below.")
+		err = conflict
 	}
-	return err
+	return next, err
 }

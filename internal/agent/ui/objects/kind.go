@@ -1,9 +1,9 @@
 package objects
 
 import (
+	"errors"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -25,9 +25,9 @@ type kind struct {
 	// read returns the object with an ID, nil if there is none. An empty ID returns the defaults of a new object.
 	read func(r *frame.Request, id string) (*object, error)
 	// write stores the object in the form and returns its ID.
-	write func(r *frame.Request, id string) (string, error)
-	// remove deletes the object; nil if objects of this kind cannot be deleted.
-	remove func(r *frame.Request, id string) error
+	write func(*form) (string, error)
+	// remove deletes the object with the options that keep a changed one, after the user has confirmed the effects.
+	remove func(f *form, unchanged *api.WriteOptions) error
 }
 
 // row is an object in a list. The first cell is a link to the form.
@@ -46,6 +46,9 @@ type object struct {
 	Rules      *rules        // of an auth method
 	Requests   []requestRule // of an intention
 	Secret     bool          // the user may request the object's secret
+	Deleted    bool          // marked for deletion
+	// unknown returns the names in the object of which nothing is known. It may be nil, and so may the elements of its result.
+	unknown func() []*frame.Unknown
 }
 
 // text returns the text for the search.
@@ -53,7 +56,7 @@ func (r row) text() string { return strings.Join(r.Cells, " ") + " " + r.ID }
 
 // Selected reports whether an option is selected in value, which has the selected options as lines.
 func (f *field) Selected(value, option string) bool {
-	return slices.Contains(strings.Split(normalizeNewlines(value), "\n"), option)
+	return slices.Contains(strings.Split(asInBrowser(value), "\n"), option)
 }
 
 type property struct{ Name, Value string }
@@ -125,9 +128,10 @@ func sortRows(rows []row) []row {
 // objectPage is the data of object.html.
 type objectPage struct {
 	*object
-	Kind *kindNames
-	ID   string
-	Done string
+	Kind    *kindNames
+	ID      string
+	Done    string
+	Unknown []*frame.Unknown
 }
 
 // id returns the ID in the address of a page. The API has it in a path, except for that of an intention.
@@ -152,8 +156,8 @@ func (k *kind) showObject(r *frame.Request) (any, error) {
 		return nil, frame.NotFound(k.singular, id)
 	}
 	for i := range t.Fields {
-		if f := &t.Fields[i]; f.Lines == 0 && strings.Contains(f.Value, "\n") { // an input element removes line breaks
-			f.Lines = 1 + strings.Count(f.Value, "\n")
+		if f := &t.Fields[i]; f.Lines == 0 && strings.ContainsAny(f.Value, "\r\n") { // an input element removes line breaks
+			f.Lines = 1 + strings.Count(asInBrowser(f.Value), "\n")
 		}
 	}
 	t.Properties = slices.DeleteFunc(t.Properties, func(f property) bool { return f.Value == "" })
@@ -162,7 +166,14 @@ func (k *kind) showObject(r *frame.Request) (any, error) {
 	} else {
 		r.Title = "New " + k.singular
 	}
-	return objectPage{t, k.names(), id, map[string]string{"saved": "Saved."}[r.Get("done")]}, nil
+	if t.Deleted {
+		t.ReadOnly = "This " + k.singular + " is being deleted."
+	}
+	page := objectPage{object: t, Kind: k.names(), ID: id, Done: map[string]string{"saved": "Saved."}[r.Get("done")]}
+	if t.unknown != nil {
+		page.Unknown = slices.DeleteFunc(t.unknown(), func(u *frame.Unknown) bool { return u == nil })
+	}
+	return page, nil
 }
 
 func (k *kind) handleForm(r *frame.Request) (string, error) {
@@ -170,77 +181,60 @@ func (k *kind) handleForm(r *frame.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	switch r.PostForm.Get("do") {
-	case "delete":
-		if k.remove == nil {
-			return "", frame.Invalid("Objects of this type cannot be deleted.")
-		}
-		if now, err := k.read(r, id); err != nil {
-			return "", err
-		} else if now != nil && r.PostForm.Get("index") != strconv.FormatUint(now.Index, 10) {
-			return "", errChanged
-		}
-		return r.Link(address(k.plural)), k.remove(r, id)
-	case "secret":
+	if r.PostForm.Get("do") == "secret" {
 		return "", showSecret(r, id)
 	}
-	made, err := k.write(r, id)
-	if err != nil || r.Result != nil {
+	f, err := k.submitted(r, id)
+	if err != nil {
 		return "", err
 	}
-	return r.Link(address(k.singular), "id", made, "done", "saved"), nil
-}
 
-var errChanged = frame.Conflict("Another user has changed this since you opened it, so your changes were not saved. " +
-	"Your version is shown below; reopen the page to see the current one.")
-
-// storage has the API client's methods for a kind of objects.
-type storage[T any] struct {
-	kind           string
-	read           func(id string, q *api.QueryOptions) (*T, *api.QueryMeta, error)
-	index          func(*T) uint64
-	create, update func(*T, *api.WriteOptions) (*T, *api.WriteMeta, error)
-}
-
-// save applies change to the stored object, or to a new object without an ID, and stores the result. It returns
-// errChanged if the object has changed since the form was shown.
-func (s storage[T]) save(r *frame.Request, id string, change func(*T) error) (*T, error) {
-	one, put := new(T), s.create
-	var options *api.WriteOptions
-	if id != "" {
-		found, _, err := s.read(id, nil)
-		if err != nil {
-			return nil, err
+	if r.PostForm.Get("do") == "delete" {
+		if id == "" {
+			return "", frame.Invalid("The form does not name the " + k.singular + " to delete.")
 		}
-		if found == nil {
-			return nil, frame.NotFound(s.kind, id)
+		err := k.remove(f, frame.IfIndex(f.shown.Index))
+		if frame.IsConflict(err) && r.Preview == nil {
+			err = errChanged
 		}
-		if r.PostForm.Get("index") != strconv.FormatUint(s.index(found), 10) {
-			return nil, errChanged
-		}
-		one, put, options = found, s.update, frame.IfIndex(s.index(found))
+		return r.Link(address(k.plural)), err
 	}
-	if err := change(one); err != nil {
+
+	made, err := k.write(f)
+	switch {
+	case errors.Is(err, errDeleted):
+		return "", deletedError(k.singular)
+	case errors.Is(err, errExists):
+		return "", k.taken(f)
+	}
+	return r.Link(address(k.singular), "id", made, "done", "saved"), err
+}
+
+// submitted returns the form of a request, or an error if the object is not any more what the form has shown.
+func (k *kind) submitted(r *frame.Request, id string) (*form, error) {
+	if id == "" {
+		return &form{Request: r}, nil
+	}
+	now, err := k.read(r, id)
+	switch {
+	case err != nil && !frame.IsNotFound(err):
 		return nil, err
-	}
-	made, _, err := put(one, options)
-	if frame.IsConflict(err) {
+	case now == nil || now.Deleted:
+		return nil, deletedError(k.singular)
+	case !hasIndex(r, now.Index):
 		return nil, errChanged
 	}
-	return made, err
+	return &form{Request: r, id: id, shown: now}, nil
 }
 
-// lines returns the non-empty lines of a field, and the selected options of one with check boxes.
-func lines(r *frame.Request, name string) []string {
-	var all []string
-	for line := range strings.Lines(strings.Join(r.PostForm[name], "\n")) {
-		if line = strings.TrimSpace(line); line != "" {
-			all = append(all, line)
-		}
+// taken returns the error for a new object with the name of an existing one.
+func (k *kind) taken(f *form) error {
+	name := f.value("name")
+	if name == "" {
+		return frame.Conflict("This " + k.singular + " already exists, so nothing was saved.")
 	}
-	return all
-}
-
-func value(r *frame.Request, name string) string {
-	return strings.TrimSpace(normalizeNewlines(r.PostForm.Get(name)))
+	if other, _ := k.read(f.Request, name); other != nil && other.Deleted { // only for the message
+		return frame.Conflict("The " + k.singular + " “" + name + "” already exists, and is being deleted. Try again when it is gone.")
+	}
+	return existsError(k.singular, name)
 }

@@ -1,9 +1,14 @@
 package objects
 
 import (
+	"strings"
+
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 var policies = kind{
@@ -25,22 +30,28 @@ var policies = kind{
 			{Name: "description", Label: "Description", Value: p.Description},
 			{Name: "rules", Label: "Rules", Value: p.Rules, Lines: 14, Note: `Such as service "web" { policy = "read" }`},
 		}}
-		if p.ID == globalManagement || p.ID == globalReadOnly {
+		if isBuiltin(p.ID) {
 			t.ReadOnly = "This built-in policy cannot be changed."
 		}
 		return t, nil
 	},
 	write: writePolicy,
-	remove: func(r *frame.Request, id string) error {
-		_, err := r.Client.ACL().PolicyDelete(id, nil)
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		err := confirmEffects(f.Request, traffic.Effects{
+			Users:  usersOf(f.Request, api.BindingRuleBindTypePolicy, f.id, f.shown.Name),
+			Result: "They lose the permissions of this policy.",
+			Own:    ownLoss(f.Request, func(own *ownToken) { own.policies[strings.ToLower(f.id)] = nil }),
+		})
+		if err == nil {
+			_, err = f.Client.ACL().PolicyDelete(f.id, unchanged)
+		}
 		return err
 	},
 }
 
-const (
-	globalManagement = "00000000-0000-0000-0000-000000000001"
-	globalReadOnly   = "00000000-0000-0000-0000-000000000002"
-)
+func isBuiltin(policyID string) bool {
+	return policyID == acl.GlobalManagementID || policyID == acl.GlobalReadOnlyID
+}
 
 func rowsOf[T any](all []T, of func(T) row) []row {
 	rows := make([]row, len(all))
@@ -50,16 +61,38 @@ func rowsOf[T any](all []T, of func(T) row) []row {
 	return rows
 }
 
-func writePolicy(r *frame.Request, id string) (string, error) {
-	acl := r.Client.ACL()
+func writePolicy(f *form) (string, error) {
+	client := f.Client.ACL()
 	made, err := storage[api.ACLPolicy]{
-		"policy", acl.PolicyRead, func(p *api.ACLPolicy) uint64 { return p.ModifyIndex }, acl.PolicyCreate, acl.PolicyUpdate,
-	}.save(r, id, func(p *api.ACLPolicy) error {
-		p.Name, p.Description, p.Rules = value(r, "name"), value(r, "description"), normalizeNewlines(r.PostForm.Get("rules"))
-		return nil
+		client.PolicyRead, func(p *api.ACLPolicy) uint64 { return p.ModifyIndex }, client.PolicyCreate, client.PolicyUpdate,
+	}.save(f, func(p *api.ACLPolicy) error {
+		f.setText("name", &p.Name)
+		f.setText("description", &p.Description)
+		if f.edited("rules") {
+			p.Rules = asInBrowser(f.PostForm.Get("rules"))
+		}
+		if _, err := acl.ParseRules(p.Rules); f.id == "" || err != nil {
+			return nil //nolint:nilerr // the API reports the error
+		}
+		effects := renamed(f, api.BindingRuleBindTypePolicy, p.Name)
+		if f.edited("rules") {
+			effects.Own = ownLoss(f.Request, func(own *ownToken) { own.policies[p.ID] = p })
+		}
+		return confirmEffects(f.Request, effects)
 	})
 	if err != nil {
 		return "", err
 	}
 	return made.ID, nil
+}
+
+// renamed returns the effects of a new name for a policy or role.
+func renamed(f *form, kind api.BindingRuleBindType, name string) traffic.Effects {
+	if tenancy.SameName(name, f.shown.Name) {
+		return traffic.Effects{}
+	}
+	return traffic.Effects{
+		Users:  []traffic.Objects{rulesThatBind(f.Request, kind, f.shown.Name)},
+		Result: "They keep the old name, so new logins do not get this " + string(kind) + ".",
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
 )
 
 var roles = kind{
@@ -30,11 +31,19 @@ var roles = kind{
 				{Name: "name", Label: "Name", Value: p.Name, Required: true},
 				{Name: "description", Label: "Description", Value: p.Description},
 			}, grantFields(r, p.Policies, p.ServiceIdentities, p.NodeIdentities)...),
+			unknown: unknownIdentities(r, p.ServiceIdentities),
 		}, nil
 	},
 	write: writeRole,
-	remove: func(r *frame.Request, id string) error {
-		_, err := r.Client.ACL().RoleDelete(id, nil)
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		err := confirmEffects(f.Request, traffic.Effects{
+			Users:  usersOf(f.Request, api.BindingRuleBindTypeRole, f.id, f.shown.Name),
+			Result: "They lose the permissions of this role.",
+			Own:    ownLoss(f.Request, func(own *ownToken) { own.roles[strings.ToLower(f.id)] = nil }),
+		})
+		if err == nil {
+			_, err = f.Client.ACL().RoleDelete(f.id, unchanged)
+		}
 		return err
 	},
 }
@@ -52,14 +61,23 @@ func describeGrants(policies, roles []*api.ACLLink, services []*api.ACLServiceId
 	return strings.Join(all, ", ")
 }
 
-func writeRole(r *frame.Request, id string) (string, error) {
-	acl := r.Client.ACL()
+func writeRole(f *form) (string, error) {
+	acl := f.Client.ACL()
 	made, err := storage[api.ACLRole]{
-		"role", acl.RoleRead, func(p *api.ACLRole) uint64 { return p.ModifyIndex }, acl.RoleCreate, acl.RoleUpdate,
-	}.save(r, id, func(p *api.ACLRole) error {
-		p.Name, p.Description = value(r, "name"), value(r, "description")
-		p.Policies, p.ServiceIdentities, p.NodeIdentities = links(r, "policies"), serviceIdentities(r), nodeIdentities(r)
-		return nil
+		acl.RoleRead, func(p *api.ACLRole) uint64 { return p.ModifyIndex }, acl.RoleCreate, acl.RoleUpdate,
+	}.save(f, func(p *api.ACLRole) error {
+		f.setText("name", &p.Name)
+		f.setText("description", &p.Description)
+		p.Policies = f.editedLinks("policies", p.Policies)
+		p.ServiceIdentities, p.NodeIdentities = f.editedServices(p.ServiceIdentities), f.editedNodes(p.NodeIdentities)
+		if f.id == "" {
+			return nil
+		}
+		effects := renamed(f, api.BindingRuleBindTypeRole, p.Name)
+		if f.edited("policies", "services", "nodes") {
+			effects.Own = ownLoss(f.Request, func(own *ownToken) { own.roles[p.ID] = p })
+		}
+		return confirmEffects(f.Request, effects)
 	})
 	if err != nil {
 		return "", err

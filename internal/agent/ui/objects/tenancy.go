@@ -1,8 +1,6 @@
 package objects
 
 import (
-	"net/url"
-
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
@@ -25,20 +23,23 @@ var namespaces = kind{
 		if n == nil || err != nil {
 			return nil, err
 		}
-		return &object{Name: n.Name, Index: n.ModifyIndex, Properties: []property{{"Partition", n.Partition}, {"Deleted", formatTime(n.DeletedAt)}}, Fields: namespaceFields(n)}, nil
+		return &object{
+			Name: n.Name, Index: n.ModifyIndex, Deleted: n.DeletedAt != nil, Fields: namespaceFields(n),
+			Properties: []property{{"Partition", n.Partition}, {"Deleted", formatTime(n.DeletedAt)}},
+		}, nil
 	},
 	write: writeNamespace,
-	remove: func(r *frame.Request, id string) error {
-		if err := confirmScope(r, r.Get("partition"), id); err != nil {
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		if err := confirmScope(f, f.ScopeOf(f.id)); err != nil {
 			return err
 		}
-		_, err := r.Client.Namespaces().Delete(id, nil)
+		_, err := f.Client.Namespaces().Delete(f.id, unchanged)
 		return err
 	},
 }
 
-func namespaceFields(n *api.Namespace) []field {
-	var policies, roles []*api.ACLLink
+// defaultsOf returns the policies and roles that a namespace gives to its tokens.
+func defaultsOf(n *api.Namespace) (policies, roles []*api.ACLLink) {
 	if n.ACLs != nil {
 		for _, l := range n.ACLs.PolicyDefaults {
 			policies = append(policies, &l)
@@ -47,6 +48,11 @@ func namespaceFields(n *api.Namespace) []field {
 			roles = append(roles, &l)
 		}
 	}
+	return policies, roles
+}
+
+func namespaceFields(n *api.Namespace) []field {
+	policies, roles := defaultsOf(n)
 	return []field{
 		{Name: "description", Label: "Description", Value: n.Description},
 		{Name: "policies", Label: "Default token policies", Value: linkNames(policies, "\n"), Lines: 2,
@@ -71,21 +77,28 @@ var partitions = kind{
 			return nil, err
 		}
 		description.Value = p.Description
-		return &object{Name: p.Name, Index: p.ModifyIndex, Properties: []property{{"Deleted", formatTime(p.DeletedAt)}}, Fields: []field{description}}, nil
+		return &object{
+			Name: p.Name, Index: p.ModifyIndex, Deleted: p.DeletedAt != nil, Fields: []field{description},
+			Properties: []property{{"Deleted", formatTime(p.DeletedAt)}},
+		}, nil
 	},
 	write: writePartition,
-	remove: func(r *frame.Request, id string) error {
-		if err := confirmScope(r, id, tenancy.Wildcard); err != nil {
+	remove: func(f *form, unchanged *api.WriteOptions) error {
+		if err := confirmScope(f, tenancy.Scope{Partition: tenancy.Fold(f.id), Namespace: tenancy.Wildcard}); err != nil {
 			return err
 		}
-		_, err := r.Client.Partitions().Delete(r.Context(), id, nil)
+		_, err := f.Client.Partitions().Delete(unchanged.Context(), f.id, unchanged)
 		return err
 	},
 }
 
-// confirmScope returns an error until the user has confirmed the live calls from and to a namespace or a partition, whose
-// services and intentions are deleted with it.
-func confirmScope(r *frame.Request, partition, namespace string) error {
+// confirmScope returns an error until the user has confirmed the deletion of what a namespace or a partition contains, and the live
+// calls from and to it.
+func confirmScope(f *form, scope tenancy.Scope) error {
+	if tenancy.SameName(f.id, tenancy.DefaultName) {
+		return nil // the API refuses to delete it
+	}
+	r := f.Request
 	var serviceMap struct {
 		Calls []struct {
 			callstats.Counts
@@ -93,36 +106,45 @@ func confirmScope(r *frame.Request, partition, namespace string) error {
 		}
 		Silent []string
 	}
-	query := url.Values{"ns": {namespace}}
-	if partition != "" {
-		query.Set("partition", partition)
-	}
-	_, err := r.Client.Raw().Query("/v1/connect/map", &serviceMap, frame.WithQuery(r.Once(), query))
+	_, err := r.Client.Raw().Query("/v1/connect/map", &serviceMap, frame.WithQuery(r.Once(), queryFor(scope)))
 	preview := traffic.Preview{Silent: serviceMap.Silent, Unknown: frame.Missing(err)}
 	for _, c := range serviceMap.Calls {
 		if c.State == "used" && c.Source.Name != tenancy.Wildcard && c.Destination.Name != tenancy.Wildcard {
 			preview.Calls = append(preview.Calls, traffic.DeniedCall{Pair: c.Pair, Calls: c.Allowed, Last: c.Last})
 		}
 	}
+	preview.Effects.Deleted = contentOf(r, scope)
+	preview.Effects.Own = ownDeletion(r, func(t *api.ACLToken) bool { return contains(scope, scopeOfToken(t)) })
 	return preview.Confirm(r)
 }
 
-func writeNamespace(r *frame.Request, id string) (string, error) {
-	all := r.Client.Namespaces()
+func writeNamespace(f *form) (string, error) {
+	all := f.Client.Namespaces()
 	made, err := storage[api.Namespace]{
-		"namespace", all.Read, func(n *api.Namespace) uint64 { return n.ModifyIndex }, all.Create, all.Update,
-	}.save(r, id, func(n *api.Namespace) error {
-		if id == "" {
-			n.Name = value(r, "name")
+		all.Read, func(n *api.Namespace) uint64 { return n.ModifyIndex }, all.Create, all.Update,
+	}.save(f, func(n *api.Namespace) error {
+		f.setText("name", &n.Name)
+		f.setText("description", &n.Description)
+		if !f.edited("policies", "roles") {
+			return nil
 		}
-		n.Description, n.ACLs = value(r, "description"), &api.NamespaceACLConfig{}
-		for _, name := range lines(r, "policies") {
-			n.ACLs.PolicyDefaults = append(n.ACLs.PolicyDefaults, api.ACLLink{Name: name})
+		policies, roles := defaultsOf(n)
+		policies, roles = f.editedLinks("policies", policies), f.editedLinks("roles", roles)
+		n.ACLs = &api.NamespaceACLConfig{}
+		for _, l := range policies {
+			n.ACLs.PolicyDefaults = append(n.ACLs.PolicyDefaults, *l)
 		}
-		for _, name := range lines(r, "roles") {
-			n.ACLs.RoleDefaults = append(n.ACLs.RoleDefaults, api.ACLLink{Name: name})
+		for _, l := range roles {
+			n.ACLs.RoleDefaults = append(n.ACLs.RoleDefaults, *l)
 		}
-		return nil
+		if f.id == "" {
+			return nil
+		}
+		return confirmEffects(f.Request, traffic.Effects{Own: ownLoss(f.Request, func(own *ownToken) {
+			if scopeOfToken(&own.token).Namespace == n.Name {
+				own.defaults.Policies, own.defaultRoles = policies, roles
+			}
+		})})
 	})
 	if err != nil {
 		return "", err
@@ -130,25 +152,22 @@ func writeNamespace(r *frame.Request, id string) (string, error) {
 	return made.Name, nil
 }
 
-func writePartition(r *frame.Request, id string) (string, error) {
-	ctx, all := r.Context(), r.Client.Partitions()
+func writePartition(f *form) (string, error) {
+	all := f.Client.Partitions()
 	made, err := storage[api.Partition]{
-		"partition",
 		func(name string, q *api.QueryOptions) (*api.Partition, *api.QueryMeta, error) {
-			return all.Read(ctx, name, q)
+			return all.Read(f.Context(), name, q)
 		},
 		func(p *api.Partition) uint64 { return p.ModifyIndex },
 		func(p *api.Partition, w *api.WriteOptions) (*api.Partition, *api.WriteMeta, error) {
-			return all.Create(ctx, p, w)
+			return all.Create(w.Context(), p, w) // that context has the index
 		},
 		func(p *api.Partition, w *api.WriteOptions) (*api.Partition, *api.WriteMeta, error) {
-			return all.Update(w.Context(), p, w) // it has the index
+			return all.Update(w.Context(), p, w)
 		},
-	}.save(r, id, func(p *api.Partition) error {
-		if id == "" {
-			p.Name = value(r, "name")
-		}
-		p.Description = value(r, "description")
+	}.save(f, func(p *api.Partition) error {
+		f.setText("name", &p.Name)
+		f.setText("description", &p.Description)
 		return nil
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
@@ -40,6 +41,9 @@ var tokens = kind{
 			},
 			Fields: []field{{Name: "description", Label: "Description", Value: t.Description}},
 		}
+		if t.AuthMethod == "" { // a task logs in before it registers
+			shown.unknown = unknownIdentities(r, t.ServiceIdentities)
+		}
 		if id != "" {
 			shown.Name = tokenName(t.Description, t.AccessorID)
 			shown.Properties = append(shown.Properties, property{"Created", formatTime(&t.CreateTime)})
@@ -48,44 +52,48 @@ var tokens = kind{
 		names, failed := roleNames(r)
 		shown.Fields = append(shown.Fields, withOptions(field{Name: "roles", Label: "Roles", Value: linkNames(t.Roles, "\n"), Lines: 2, Note: "Names, one per line"}, names, failed))
 		if id == "" {
-			shown.Fields = append(shown.Fields, field{Name: "ttl", Label: "Expires after", Note: "Such as 8h; empty for no expiration"})
+			shown.Fields = append(shown.Fields, field{Name: "ttl", Label: "Expires after", Note: "Such as 8h or 30 days; empty for no expiration"})
 		}
 		return shown, nil
 	},
-	write: writeToken,
-	remove: func(r *frame.Request, id string) error {
-		_, err := r.Client.ACL().TokenDelete(id, nil)
-		return err
-	},
+	write:  writeToken,
+	remove: removeToken,
 }
 
-func writeToken(r *frame.Request, id string) (string, error) {
-	acl := r.Client.ACL()
+func removeToken(f *form, unchanged *api.WriteOptions) error {
+	t, _, err := f.Client.ACL().TokenRead(f.id, frame.WithQuery(f.Once(), url.Values{"redact": {""}}))
+	if err == nil && t.AuthMethod != "" && t.AccessorID != f.Accessor() { // the API refuses to delete the caller's own token
+		err = confirmEffects(f.Request, traffic.Effects{
+			Users:  []traffic.Objects{{What: "Logins with the auth method " + t.AuthMethod, Names: []string{f.shown.Name}}},
+			Result: "Its requests fail until it logs in again.",
+		})
+	}
+	if err == nil {
+		_, err = f.Client.ACL().TokenDelete(f.id, unchanged)
+	}
+	return err
+}
+
+func writeToken(f *form) (string, error) {
+	acl := f.Client.ACL()
 	made, err := storage[api.ACLToken]{
-		"token", acl.TokenRead, func(t *api.ACLToken) uint64 { return t.ModifyIndex }, acl.TokenCreate, acl.TokenUpdate,
-	}.save(r, id, func(t *api.ACLToken) (err error) {
-		t.Description, t.Policies, t.Roles = value(r, "description"), links(r, "policies"), links(r, "roles")
-		t.ServiceIdentities, t.NodeIdentities = serviceIdentities(r), nodeIdentities(r)
-		t.ExpirationTTL, err = duration(r, "ttl", "Expires after")
-		return err
+		acl.TokenRead, func(t *api.ACLToken) uint64 { return t.ModifyIndex }, acl.TokenCreate, acl.TokenUpdate,
+	}.save(f, func(t *api.ACLToken) error {
+		f.setText("description", &t.Description)
+		t.Policies, t.Roles = f.editedLinks("policies", t.Policies), f.editedLinks("roles", t.Roles)
+		t.ServiceIdentities, t.NodeIdentities = f.editedServices(t.ServiceIdentities), f.editedNodes(t.NodeIdentities)
+		if f.id == "" {
+			return f.setDuration("ttl", "Expires after", &t.ExpirationTTL)
+		}
+		if t.AccessorID != f.Accessor() {
+			return nil
+		}
+		return confirmEffects(f.Request, traffic.Effects{Own: ownLoss(f.Request, func(own *ownToken) { own.token = *t })})
 	})
 	if err != nil {
 		return "", err
 	}
 	return made.AccessorID, nil
-}
-
-// duration parses the duration in a field, 0 if the field is empty.
-func duration(r *frame.Request, name, label string) (time.Duration, error) {
-	text := value(r, name)
-	if text == "" {
-		return 0, nil
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, frame.Invalid("“" + label + "” has to be a duration such as 30m or 8h.")
-	}
-	return d, nil
 }
 
 // showSecret returns the secret of a token in the response to a form. The secret is in no address, so the browser's

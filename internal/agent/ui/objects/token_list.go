@@ -21,14 +21,9 @@ func listTokens(r *frame.Request) (*list[row], error) {
 	var people, tasks []row
 	descriptions := map[string]string{}
 	for _, t := range all {
-		name := tokenName(t.Description, t.AccessorID)
 		grants := describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)
-		line := row{t.AccessorID, []string{name, grants, formatTime(&t.CreateTime), formatTime(t.ExpirationTime)}}
-		task := taskOf(t)
-		if task != "" && grants != "" {
-			line.Cells[0] = grants + " · task " + shortenIDs(task)
-		}
-		if task != "" || t.AuthMethod != "" && len(t.ServiceIdentities) > 0 {
+		line := row{t.AccessorID, []string{listedTokenName(t), grants, formatTime(&t.CreateTime), formatTime(t.ExpirationTime)}}
+		if taskOf(t) != "" || t.AuthMethod != "" && len(t.ServiceIdentities) > 0 {
 			tasks = append(tasks, line)
 		} else {
 			people = append(people, line)
@@ -60,6 +55,15 @@ func listTokens(r *frame.Request) (*list[row], error) {
 		l.All = 0
 	}
 	return l, nil
+}
+
+// listedTokenName returns the name of a token in a list. That of a task begins with its service.
+func listedTokenName(t *api.ACLTokenListEntry) string {
+	grants := describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)
+	if task := taskOf(t); task != "" && grants != "" {
+		return grants + " · task " + shortenIDs(task)
+	}
+	return tokenName(t.Description, t.AccessorID)
 }
 
 // readTokens reads the tokens from the parameter "after" on. There can be too many to read all: next is where the rest begins.

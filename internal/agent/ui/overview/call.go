@@ -259,8 +259,11 @@ func changeCall(r *frame.Request) (next string, err error) {
 	if destination.Peer != "" {
 		return "", frame.Invalid("The intentions of a peer's service can be changed only in that cluster.")
 	}
-	do, write := r.PostForm.Get("do"), (&api.WriteOptions{}).WithContext(r.Context())
+	do, write := r.PostForm.Get("do"), frame.IfIndex(0)
 	now, _, err := r.Client.Connect().IntentionGetExact(frame.FullName(source), frame.FullName(destination), r.Once())
+	if now != nil {
+		write = frame.IfIndex(now.ModifyIndex)
+	}
 	if err == nil {
 		err = confirmOthers(r, source, destination, do)
 	}
@@ -270,6 +273,8 @@ func changeCall(r *frame.Request) (next string, err error) {
 	case now != nil && len(now.Permissions) > 0: // allow or deny would replace the permissions
 		return "", frame.Conflict("Nothing was changed: the intention was edited meanwhile and now has L7 permissions, " +
 			"and your change would remove them. Reload the page.")
+	case now != nil && r.PostForm.Has("was") && r.PostForm.Get("was") != string(now.Action):
+		return "", frame.Conflict("Another user has set this intention to " + string(now.Action) + " meanwhile, so nothing was changed.")
 	case do == "remove":
 		_, err = r.Client.Connect().IntentionDeleteExact(frame.FullName(source), frame.FullName(destination), write)
 	case do == "allow" || do == "deny":
@@ -279,7 +284,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 				DestinationName: destination.Name, DestinationNS: destination.Namespace, DestinationPartition: destination.Partition,
 			}
 		}
-		now.Action = api.IntentionAction(do)
+		now.Action, now.Meta = api.IntentionAction(do), nil // the route refuses Meta, and keeps what is stored
 		_, err = r.Client.Connect().IntentionUpsert(now, write)
 	default:
 		err = frame.Invalid("The form did not specify whether to allow, deny or delete. Reload the page and try again.")

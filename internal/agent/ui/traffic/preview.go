@@ -13,7 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/model/observed"
 )
 
-// Preview has the live calls that a form would deny, as returned by /v1/connect/intentions/preview.
+// Preview has the live calls that a form would deny, as returned by /v1/connect/intentions/preview, and its other effects.
 type Preview struct {
 	Calls   []DeniedCall
 	Hidden  bool
@@ -26,6 +26,7 @@ type Preview struct {
 	Bypass observed.Coverage `json:"-"`
 	// PastMesh describes the calls that enforcing does not affect.
 	PastMesh []string `json:"-"`
+	Effects  Effects  `json:"-"`
 }
 
 // DeniedCall is a pair of services in a Preview.
@@ -83,7 +84,7 @@ func (p *Preview) orUnknown(err error) (*Preview, error) {
 
 // Key identifies the calls, so that a confirmation does not cover calls that the user has not seen.
 func (p *Preview) Key() string {
-	text := fmt.Sprintf("%t%q%q", p.Hidden, p.Denials, p.Bypass.FallingBack)
+	text := fmt.Sprintf("%t%q%q", p.Hidden, p.Denials, p.Bypass.FallingBack) + p.Effects.key()
 	for _, path := range p.Bypass.OldPaths {
 		text += fmt.Sprintf("old path %q %q", path.Source, path.Destination)
 	}
@@ -96,12 +97,14 @@ func (p *Preview) Key() string {
 	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text)))
 }
 
-// Confirm returns nil if the form denies no calls, or if the user has confirmed them. Otherwise the page shows the calls, and
-// the form again with a confirmation.
+// Confirm returns nil if the form denies no calls and has no other effects, or if the user has confirmed them. Otherwise the page shows
+// them, and the form again with a confirmation.
 func (p *Preview) Confirm(r *frame.Request) error {
+	p.Effects.removeEmpty()
+	effect := p.Effects.summary()
 	known := len(p.Calls) > 0 || p.Hidden || len(p.Denials) > 0
 	unknown := len(p.Silent)+len(p.Gaps)+len(p.Bypass.Warnings()) > 0 || p.Unknown != ""
-	if !known && !unknown && len(p.PastMesh) == 0 || r.PostForm.Get("confirmed") == p.Key() {
+	if !known && !unknown && len(p.PastMesh) == 0 && effect == "" || r.PostForm.Get("confirmed") == p.Key() {
 		return nil
 	}
 	if r.Preview = p; len(p.Denials) > 0 {
@@ -112,6 +115,9 @@ func (p *Preview) Confirm(r *frame.Request) error {
 	}
 	if known {
 		return frame.Conflict("Nothing was changed yet: this would deny calls that work now.")
+	}
+	if effect != "" {
+		return frame.Conflict("Nothing was changed yet: " + effect)
 	}
 	if !unknown {
 		return frame.Conflict("Nothing was changed yet: calls can bypass the mesh, and the intentions would not apply to them.")

@@ -12,6 +12,7 @@ const messages = {
   401: "Your session has ended. Log in from another window, then save your changes here.",
   403: "You no longer have permission to view this page.",
   404: "This object was deleted.",
+  409: "Another user has changed or deleted this since you opened it.",
 };
 
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
@@ -37,8 +38,14 @@ async function follow() {
       if (!answer.ok && (writing || !messages[code])) throw new Error(code);
       const page = new DOMParser().parseFromString("<main>" + await answer.text() + "</main>", "text/html");
       main.dataset.index = answer.headers.get("Lictor-Index");
-      renewChildren(main, page.querySelector("main"));
-      stale.textContent = "";
+      const editor = main.querySelector("form.editor");
+      if (editor && edited(editor)) { // the new content may have other fields, or no form
+        const version = (within) => within.querySelector("form.editor [name=index]")?.value;
+        stale.textContent = version(main) === version(page) ? "" : messages[409];
+      } else {
+        renewChildren(main, page.querySelector("main"));
+        stale.textContent = "";
+      }
       pause = 1000;
     } catch (error) {
       if (poll.signal.aborted) return;
@@ -97,7 +104,9 @@ function renew(old, now) {
   }
 }
 
-const touched = (form) => form.contains(document.activeElement) || [...form.elements].some((field) =>
+const touched = (form) => form.contains(document.activeElement) || edited(form);
+
+const edited = (form) => [...form.elements].some((field) =>
   field.type === "checkbox" || field.type === "radio" ? field.checked !== field.defaultChecked
     : field.nodeName === "SELECT" ? field.selectedIndex !== Math.max(0, [...field.options].findIndex((o) => o.defaultSelected))
       : "defaultValue" in field && field.value !== field.defaultValue);
@@ -123,6 +132,33 @@ document.addEventListener("focusin", async ({ target: { list } }) => {
   } catch {
     list.requested = false;
   }
+});
+
+// The format of a key's value converts the text field, unless that would lose bytes. objects/key_value.go has the same rules.
+document.addEventListener("change", ({ target: select }) => {
+  if (!select.matches("[data-format]") || select.form.elements.shown.value === "selected") return;
+  const { value, shown, crlf } = select.form.elements;
+  if (shown.value === select.value) return;
+  const note = document.getElementById("format-note");
+  note.textContent = "";
+  if (select.value === "base64") {
+    const bytes = new TextEncoder().encode(crlf.value === "true" ? value.value.replaceAll("\n", "\r\n") : value.value);
+    value.value = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  } else {
+    try {
+      const bytes = Uint8Array.from(atob(value.value), (character) => character.charCodeAt(0));
+      const decoded = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+      const onlyCRLF = decoded.includes("\n") && !/(^|[^\r])\n/.test(decoded);
+      const text = onlyCRLF ? decoded.replaceAll("\r\n", "\n") : decoded;
+      if (/[^\P{Cc}\t\n]/u.test(text)) throw new Error("control characters");
+      value.value = text;
+      crlf.value = onlyCRLF;
+    } catch {
+      select.value = "base64";
+      note.textContent = note.dataset.binary;
+    }
+  }
+  shown.value = select.value;
 });
 
 // A double click sends a form once.
