@@ -300,6 +300,20 @@ func TestForms_PermissionLostMeanwhile(t *testing.T) {
 	})
 }
 
+// The login page cannot carry such a long form.
+func TestKey_TokenDeletedMeanwhile(t *testing.T) {
+	s := newSite(t)
+	var own struct{ AccessorID, SecretID string }
+	s.Must("PUT", "/v1/acl/token", `{"Policies":[{"Name":"global-management"}]}`, &own)
+	s.logIn(own.SecretID)
+	s.Must("DELETE", "/v1/acl/token/"+own.AccessorID, "", nil)
+	text := strings.Repeat("x", 100<<10)
+	page := s.post("/ui/key", url.Values{"name": {"k"}, "value": {text}, "index": {"0"}})
+	if page.Code != http.StatusUnauthorized || !strings.Contains(page.Body.String(), text+"</textarea>") {
+		t.Errorf("got %d and %d bytes, want 401 with the value", page.Code, page.Body.Len())
+	}
+}
+
 func TestNamespace_NameIsBeingDeleted(t *testing.T) {
 	s := newSite(t)
 	s.logIn(routestest.Management)
