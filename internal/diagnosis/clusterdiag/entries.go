@@ -19,6 +19,8 @@ type Entry struct {
 func entryFinding(code finding.Code, e *configentry.Entry, values finding.Values) finding.Finding {
 	values["kind"] = e.Kind
 	values["entry"] = e.Name
+	values["partition"] = e.Partition
+	values["namespace"] = e.Namespace
 	return finding.New(code, finding.Subject{About: finding.AboutEntry, Name: string(e.Kind) + "/" + e.Name, Scope: e.Scope}, values)
 }
 

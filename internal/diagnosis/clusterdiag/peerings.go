@@ -15,24 +15,26 @@ type Peering struct {
 func brokenPeerings(facts *Facts) (found []finding.Finding) {
 	for _, p := range facts.Peerings {
 		subject := finding.Subject{About: finding.AboutPeering, Name: p.Name, Scope: p.Scope}
+		values := finding.Values{"partition": p.Partition}
 		active := p.State == peering.Active
 		switch {
 		case facts.PeeringOff:
-			found = append(found, finding.New(finding.PeeringDisabled, subject, nil))
+			found = append(found, finding.New(finding.PeeringDisabled, subject, values))
 		case p.State == peering.Failing:
-			found = append(found, finding.New(p.disconnection(), subject, nil))
+			found = append(found, finding.New(p.disconnection(), subject, values))
 		case p.State == peering.Establishing && p.Stream.Silent:
-			f := finding.New(finding.PeerNeverConnected, subject, nil)
-			f.Remedy = finding.New(p.disconnection(), subject, nil).Remedy
+			f := finding.New(finding.PeerNeverConnected, subject, values)
+			f.Remedy = finding.New(p.disconnection(), subject, values).Remedy
 			found = append(found, f)
 		case p.State == peering.Terminated:
-			found = append(found, finding.New(finding.PeeringTerminated, subject, nil))
+			found = append(found, finding.New(finding.PeeringTerminated, subject, values))
 		case active && p.Stream.SharedIdentity:
-			found = append(found, finding.New(finding.PeerSharesTrustDomain, subject, nil))
+			found = append(found, finding.New(finding.PeerSharesTrustDomain, subject, values))
 		case active && len(p.Stream.ImportErrors) > 0:
-			found = append(found, finding.New(finding.PeerServiceNotImported, subject, finding.Values{"error": p.Stream.ImportErrors[0]}))
+			values["error"] = p.Stream.ImportErrors[0]
+			found = append(found, finding.New(finding.PeerServiceNotImported, subject, values))
 		case active && p.Stream.Copy:
-			found = append(found, finding.New(finding.PeerHasCopy, subject, nil))
+			found = append(found, finding.New(finding.PeerHasCopy, subject, values))
 		}
 	}
 	return found

@@ -13,9 +13,10 @@ func defineAdvice(d Definition) Code {
 }
 
 const (
-	withoutEffect = "No effect {where}: {settings} in {origin}. "
-	deployEnvoy   = `deploy {runs} with Envoy (proxy = "envoy")`
-	setProtocol   = `set Protocol to "http", "http2" or "grpc" for {called}, if its application uses that`
+	withoutEffect   = "No effect {where}: {settings} in {origin}. "
+	protocolByEntry = "If it is not listed there, set Protocol in its service-defaults. For example: {entry}"
+	deployEnvoy     = `deploy {runs} with Envoy (proxy = "envoy")`
+	setProtocol     = `set the protocol "http", "http2" or "grpc" for {called}, if its application uses that, ` + whereProtocol
 )
 
 // Settings that a proxy does not apply. Each finding has all services with the same cause.
@@ -54,8 +55,8 @@ var (
 		Code: "envoy-without-protocol", Headline: "Envoy has no protocol for {called}",
 		What: "No protocol is set for {called}, so Envoy in {tasks} forwards the calls as TCP. Rollback needs the protocol to notice a " +
 			"bad revision, and without it a deployment can lose requests on kept-alive connections",
-		Remedy: `set Protocol in the service-defaults of {called}: "http" for HTTP/1, "http2", "grpc", or "tcp" for anything else. ` +
-			"For example: {entry}",
+		Remedy: `set the protocol of {called} in services.yaml: "http" for HTTP/1, "http2", "grpc", or "tcp" for anything else. ` +
+			protocolByEntry,
 	})
 )
 
@@ -67,7 +68,7 @@ var (
 		Code: "rollback-needs-protocol", Headline: "The rollback of {name} needs an HTTP protocol",
 		What: hasRollback + "Envoy in {tasks} forwards the calls of {callers} as TCP, so open connections stay with the old tasks, " +
 			"or their errors are not seen",
-		Remedy: `if {name} speaks HTTP, set Protocol in its service-defaults: "http" for HTTP/1, "http2" or "grpc". For example: {entry}`,
+		Remedy: `if {name} speaks HTTP, set its protocol in services.yaml: "http" for HTTP/1, "http2" or "grpc". ` + protocolByEntry,
 	})
 	RollbackCannotReadCalls = defineAdvice(Definition{
 		Code: "rollback-cannot-read-calls", Headline: "The rollback of {name} cannot judge the calls of {callers}",

@@ -18,6 +18,13 @@ func atCalled(what string) string {
 	return "Calls to {service} fail: " + what + " in {tasks}. Failed calls: {figures}"
 }
 
+// The next lictor apply undoes a change by hand to what services.yaml yields, so advice names that file first.
+const (
+	whereProtocol = "in services.yaml (if it is not listed there, as Protocol in its service-defaults)"
+	allowCalls    = "if these calls should be allowed, add the service to the caller's calls in services.yaml, run lictor apply, and " +
+		"deploy the caller. If they are not listed there, create an intention"
+)
+
 const (
 	hangRemedy = "check the application's log, its CPU and the services that it calls; " +
 		"add tasks if it is overloaded, and replace one that hangs"
@@ -26,9 +33,10 @@ const (
 	listenRemedy    = "make the application listen on that address, or register the service with the port that it uses"
 	truncatedRemedy = "check the called application's log for crashes while it responds, and that its Content-Length is correct"
 	notHTTPRemedy   = "if callers get status 431, raise MaxRequestHeadersKB in the service-defaults of the called service, or " +
-		`max_headers_count in proxy-defaults. Otherwise call it without TLS, or set Protocol = "tcp" for it if it does not use HTTP`
+		`max_headers_count in proxy-defaults. Otherwise call it without TLS, or if it does not use HTTP, set the protocol "tcp" ` +
+		whereProtocol
 	protocolRemedy = "if responses have large or many headers, raise max_response_headers_kb or max_headers_count in proxy-defaults. " +
-		"Otherwise check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"
+		"Otherwise check the service's port, and its protocol " + whereProtocol + ". The application must accept plaintext, not TLS"
 	clientErrorsRemedy = "check {usual_cause}. The command lictor doctor {service} lists the statuses and the failing requests"
 
 	mayBeSlow  = "The responses may only be slow, as those of long polls are"

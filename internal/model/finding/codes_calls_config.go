@@ -63,7 +63,7 @@ var (
 	CallsDeniedByDefault = defineCalls(Definition{
 		Code: "calls-denied-by-default", Cause: "denied", Headline: callsDenied,
 		What:   callsDenied + ": no intention allows them, and the default is deny",
-		Remedy: "create an intention if these calls should be allowed", Command: "consul intention create -allow {source} {service}",
+		Remedy: allowCalls, Command: "consul intention create -allow {source} {service}",
 	})
 	CallsDeniedByIntention = defineCaller(Definition{
 		Code: "calls-denied-by-intention", Cause: "denied", Headline: callsDenied,

@@ -82,7 +82,7 @@ var (
 		Code: "targets-unknown", Group: "deployments", Severity: Warning, Permission: ReadACL, Delay: controllerDelay,
 		Headline: "The controller of ECS cluster {cluster} cannot read the health of targets",
 		What:     "{action} fails, " + unheldTasks,
-		Remedy: "without a route to the internet, add the VPC endpoint com.amazonaws.REGION.elasticloadbalancing. " +
+		Remedy: "without a route to the internet, add the VPC endpoint for elasticloadbalancing. " +
 			"Otherwise check the AWS Health Dashboard and the account's rate of requests to Elastic Load Balancing",
 	})
 )

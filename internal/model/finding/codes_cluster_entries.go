@@ -1,6 +1,6 @@
 package finding
 
-const readEntryCommand = "consul config read -kind {kind} -name {entry}"
+const readEntryCommand = "consul config read -kind {kind} -name {entry} -partition {partition} -namespace {namespace}"
 
 // Findings about config entries.
 var (
@@ -67,7 +67,7 @@ var (
 		Code: "route-not-accepted", Group: "gateways", Severity: Error, Permission: ReadEntry,
 		Headline: "{name} is not accepted",
 		What:     "{name} is not accepted: {reason}",
-		Remedy:   "correct the names in the route's Services, or set Protocol in their service-defaults",
+		Remedy:   "correct the names in the route's Services, or set the protocol of each " + whereProtocol,
 		Command:  readEntryCommand,
 	})
 	GatewayCertificateDates = define(Definition{
@@ -75,7 +75,7 @@ var (
 		Headline: "The gateway certificate {entry} {problem}",
 		What:     "The gateway certificate {entry} {problem}: its chain is valid from {start} until {end}",
 		Remedy:   "write the inline-certificate again, with a current chain",
-		Command:  "consul config write FILE",
+		Command:  "consul config write certificate.hcl",
 	})
 	GatewayCADates = define(Definition{
 		Code: "gateway-ca-dates", Group: "gateways", Severity: Warning, Permission: ReadEntry,
@@ -83,7 +83,7 @@ var (
 		What: "A CA certificate that some clients may need for the gateway certificate {entry} {problem}: " +
 			"its chain is valid from {start} until {end}",
 		Remedy:  "write the inline-certificate again, with a current chain",
-		Command: "consul config write FILE",
+		Command: "consul config write certificate.hcl",
 	})
 )
 

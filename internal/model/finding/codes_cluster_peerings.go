@@ -1,8 +1,8 @@
 package finding
 
 const (
-	readPeeringCommand   = "consul peering read -name {name}"
-	deletePeeringCommand = "consul peering delete -name {name}"
+	readPeeringCommand   = "consul peering read -name {name} -partition {partition}"
+	deletePeeringCommand = "consul peering delete -name {name} -partition {partition}"
 	newPeeringToken      = "generate a new token in the peer cluster and establish the peering again in this cluster, " +
 		"with the same peer names"
 )

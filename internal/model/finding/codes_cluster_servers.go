@@ -132,14 +132,14 @@ var (
 		Headline: "The root certificate of the mesh CA expires soon",
 		What:     "The root certificate of the mesh CA expires at {time}",
 		Remedy:   "rotate the root certificate (see docs/mesh/certificates.md)",
-		Command:  "consul connect ca set-config -config-file FILE",
+		Command:  "consul connect ca set-config -config-file ca.json",
 	})
 	RootExpired = define(Definition{
 		Code: "root-expired", Group: "certificates", Severity: Error, Permission: Public,
 		Headline: "The root certificate of the mesh CA has expired",
 		What:     "The root certificate of the mesh CA expired at {time}",
 		Remedy:   "rotate the root certificate (see docs/mesh/certificates.md)",
-		Command:  "consul connect ca set-config -config-file FILE",
+		Command:  "consul connect ca set-config -config-file ca.json",
 	})
 	ServerCertificateExpires = define(Definition{
 		Code: "server-certificate-expires", Group: "certificates", Severity: Warning, Permission: ReadOperator,

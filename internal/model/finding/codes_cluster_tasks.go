@@ -140,7 +140,7 @@ var (
 		Code: "instance-in-maintenance", Group: "checks", Severity: Error, Permission: ReadInstance,
 		Headline: "An instance of {name} is in maintenance mode",
 		What:     "{name} {place} gets no calls, because it has the check {check}: {output}",
-		Remedy:   "end the maintenance with 'consul maint -disable -service ID' at its agent, or without an agent deregister that check",
+		Remedy:   "at its agent, run consul maint -disable with the instance's ID in -service; without an agent, deregister that check",
 		Plural:   "Instances of {name} are in maintenance mode",
 	})
 	NodeInMaintenance = define(Definition{
@@ -207,7 +207,7 @@ var (
 		Headline: "Tasks of {revision} run out of memory",
 		What: "{count} tasks of {revision} ran out of memory in the last hour. " +
 			"The last one, task {task}, stopped at {time} after {lifetime}: {reason}",
-		Remedy:   "look for a memory leak, or raise the limit with lictor task-definition -memory MIB",
+		Remedy:   "look for a memory leak, or raise memory in the task definition",
 		Command:  "lictor doctor -cluster {cluster}",
 		Explains: tasksExit,
 	})

@@ -56,7 +56,7 @@ var (
 	SkippedAsUnmeasured = defineLocal(Definition{
 		Code: "skipped-as-unmeasured", Severity: Skipped, Unknown: true,
 		What:   "the proxies have seen only connections to {services}, so responses such as 500 are not noticed",
-		Remedy: `for a service that speaks HTTP without its own TLS, set Protocol = "http" in its service-defaults`,
+		Remedy: `for a service that speaks HTTP without its own TLS, set the protocol "http" ` + whereProtocol,
 	})
 	SkippedWithoutCalls = defineLocal(Definition{
 		Code: "skipped-without-calls", Severity: Skipped, Unknown: true,

@@ -81,7 +81,9 @@ var (
 	})
 	RoleTagDiffers = defineLocal(Definition{
 		Code: "role-tag-differs", Severity: Error,
-		What:     "the tag {key} of role {role} is {found}, but the task registers with {field} {registered}",
+		What: "the tag {key} of role {role} is {found}, but the task registers with {field} {registered}",
+		Remedy: "give the task the role of its service, or correct what it registers. Change the tag only if nothing else uses this " +
+			"role, since all its tasks would log in as the other service",
 		Command:  "aws iam tag-role --role-name {role} --tags Key={key},Value={value}",
 		Explains: preventsLogin,
 	})
@@ -229,7 +231,7 @@ var (
 	StaleTokensRemain = defineLocal(Definition{
 		Code: "stale-tokens-remain", Severity: Warning,
 		What: "stopped tasks left behind {tokens} that will never expire",
-		Remedy: "run consul-ecs acl-controller, or set token_ttl in the lictor setup file so that tokens expire; " +
+		Remedy: "run a controller in their ECS cluster, or set token_ttl in the lictor setup file so that tokens expire; " +
 			"consul acl token delete -accessor-id {accessor} deletes one of these tokens",
 	})
 	AuthMethodMissing = defineLocal(Definition{
@@ -345,7 +347,7 @@ var (
 	SecretEmpty = defineLocal(Definition{
 		Code: "secret-empty", Severity: Error,
 		What:     "the secret {secret} has no value",
-		Command:  "aws secretsmanager put-secret-value --secret-id {secret} --secret-string VALUE",
+		Command:  "aws secretsmanager put-secret-value --secret-id {secret} --secret-string file://value.txt",
 		Explains: preventsStart,
 	})
 	SecretMissing = defineLocal(Definition{

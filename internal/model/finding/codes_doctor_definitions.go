@@ -124,14 +124,15 @@ var (
 	ServerPortBlocked = defineLocal(Definition{
 		Code: "server-port-blocked", Severity: Error,
 		What: "{task} cannot connect to the servers' {protocol} port: {address} does not respond",
-		Remedy: "aws ec2 authorize-security-group-ingress --group-id GROUP-OF-THE-SERVERS --protocol tcp --port {port} " +
-			"--source-group GROUP-OF-THE-TASKS",
+		Remedy: "let the servers' security group admit the task at port {port}. With managed servers, give the task their " +
+			"task_security_group; if it has that, terraform apply restores the module's rule",
 		Explains: preventsJoin,
 	})
 	TaskHasOtherCA = defineLocal(Definition{
 		Code: "task-has-other-ca", Severity: Error,
 		What: "the CA certificate in the secret {secret} did not sign the certificate of the servers at {address}",
-		Remedy: "aws secretsmanager put-secret-value --secret-id {quoted_secret} --secret-string file://consul-agent-ca.pem, " +
+		Remedy: "if the secret belongs to other servers, name that of these in the task definition. Otherwise run " +
+			"aws secretsmanager put-secret-value --secret-id {quoted_secret} --secret-string file://consul-agent-ca.pem, " +
 			"then start the tasks again",
 		Explains: preventsJoin,
 	})
@@ -149,6 +150,7 @@ var (
 	UpstreamWithoutIntention = defineLocal(Definition{
 		Code: "upstream-without-intention", Severity: Error,
 		What:     "{service} cannot call {upstream}: no intention allows it",
+		Remedy:   allowCalls,
 		Command:  "consul intention create -allow {service} {upstream}",
 		Explains: []Relation{{Codes: []Code{CallsDeniedByDefault, CallsDeniedByIntention}, At: SameCalls}},
 	})
@@ -211,19 +213,20 @@ var (
 	HostNameWithoutService = defineLocal(Definition{
 		Code: "host-name-without-service", Severity: Warning,
 		What:   "{host}:{port} points to {service}, which has no instance with a proxy",
-		Remedy: "deploy the service in the mesh, or remove this host name from Names in proxy-defaults",
+		Remedy: "deploy the service in the mesh, or remove this host name from services.yaml, or else from Names in proxy-defaults",
 	})
 	HostNameLost = defineLocal(Definition{
 		Code: "host-name-lost", Severity: Warning,
 		What: "calls from {source} to {service} have lost their address, and fail unless the host name resolves without the mesh: {reason}",
-		Remedy: "restore the entry in Names in proxy-defaults, with the host name and the port that {source} calls. " +
+		Remedy: "restore the host name and the port that {source} calls, in services.yaml, or else in Names in proxy-defaults. " +
 			"If {source} no longer makes these calls, deny it by name, or remove any intention that allows it",
 	})
 	HostNamePortMissing = defineLocal(Definition{
 		Code: "host-name-port-missing", Severity: Warning,
 		What: "{host} cannot be called through the mesh from tasks of {services}: " +
 			"name_ports in their task definitions lacks this port",
-		Remedy: "{change}. If {services} does not make these calls, deny it by name, or remove any intention that allows it",
+		Remedy: "{change}. With services.yaml, add the calls there instead, and deploy {services} without name_ports. " +
+			"If {services} does not make these calls, deny it by name, or remove any intention that allows it",
 	})
 	HostNamePortCollides = defineLocal(Definition{
 		Code: "host-name-port-collides", Severity: Warning,

@@ -123,13 +123,13 @@ var (
 	StartSecretEmpty = defineLocal(Definition{
 		Code: "start-secret-empty", Severity: Error,
 		What:     "{stop}: the secret {secret} has no value",
-		Command:  "aws secretsmanager put-secret-value --secret-id {secret} --secret-string VALUE",
+		Command:  "aws secretsmanager put-secret-value --secret-id {secret} --secret-string file://value.txt",
 		Explains: stopsTasks,
 	})
 	StartSecretMissing = defineLocal(Definition{
 		Code: "start-secret-missing", Severity: Error,
 		What: "{stop}: the secret {secret} does not exist",
-		Remedy: "aws secretsmanager create-secret --name {secret_name} --secret-string VALUE, " +
+		Remedy: "aws secretsmanager create-secret --name {secret_name} --secret-string file://value.txt, " +
 			"or correct the ARN in the task definition",
 		Explains: stopsTasks,
 	})
@@ -170,7 +170,7 @@ var (
 	StoppedOutOfMemory = defineLocal(Definition{
 		Code: "stopped-out-of-memory", Severity: Error,
 		What:        "{stop}: a container exceeded its memory limit",
-		Remedy:      "raise the limit with lictor task-definition -memory MIB",
+		Remedy:      "raise memory in the task definition",
 		ExplainedBy: keepFailing,
 		Explains:    atSubject(CalledStopped, CalledUnknown, ProxyHasNoInstance),
 	})

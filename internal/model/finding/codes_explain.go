@@ -66,7 +66,7 @@ var (
 	ExplainRewritesDiffer = defineExplain(Definition{
 		Code: "explain-rewrites-differ", Unknown: true, Headline: "Listeners or hosts forward different paths",
 		What:   "the result differs between {first} and {second}: they rewrite the path differently",
-		Remedy: "name the host with -header Host:NAME",
+		Remedy: "pass the request's Host with -header",
 	})
 	ExplainGatewayJWTMissing = defineExplain(Definition{
 		Code: "explain-gateway-jwt-missing", Headline: "The gateway's route needs a JWT",
@@ -101,8 +101,9 @@ const AddressAffectsOthers = "a new name applies to all callers with its port, a
 var (
 	ExplainNoAddress = defineExplain(Definition{
 		Code: "explain-no-address", Headline: "The source has no address for the service",
-		What:   "{source} has neither a host name nor an upstream for {service}",
-		Remedy: "add {service} to Names in the proxy-defaults (see docs/ecs/names.md)",
+		What: "{source} has neither a host name nor an upstream for {service}",
+		Remedy: "add {service} to the calls of {source} in services.yaml. If they are not listed there, add it to Names in the " +
+			"proxy-defaults (see docs/ecs/names.md)",
 	})
 	ExplainNamePortMissing = defineExplain(Definition{
 		Code: "explain-name-port-missing", Headline: "The source does not listen on the port of the host name",
@@ -311,7 +312,7 @@ var (
 	})
 	ExplainDeniedByDefault = defineExplain(Definition{
 		Code: "explain-denied-by-default", Headline: "No intention allows the call, and the default is deny",
-		What: "{decision}", Remedy: "create an intention", Command: "consul intention create -allow {source} {target}",
+		What: "{decision}", Remedy: allowCalls, Command: "consul intention create -allow {source} {target}",
 	})
 	ExplainDeniedByIntention = defineExplain(Definition{
 		Code: "explain-denied-by-intention", Headline: "An intention denies the call",

@@ -2,10 +2,15 @@ package finding
 
 // defineReview adds a row for a finding of lictor doctor -security. An error is "not met" there, and a skipped check "not checked".
 func defineReview(d Definition) Code {
-	d.Group = "security review"
+	d.Group = reviewGroup
 	d.Permission = ReadPartition
 	return define(d)
 }
+
+const reviewGroup = "security review"
+
+// IsOfReview reports whether a code is one of lictor doctor -security.
+func (c Code) IsOfReview() bool { return c.Definition().Group == reviewGroup }
 
 // ReadPartition is the permission for the security review.
 const ReadPartition Permission = "`operator:read`, and read access to all ACLs, nodes, services and intentions of the partition"
@@ -122,7 +127,7 @@ var (
 	RootKeyOnServers = defineReview(Definition{
 		Code: "root-key-on-servers", Severity: Error,
 		What: "the root's key is on every server and in every snapshot",
-		Remedy: `write {"Provider": "aws-kms", "Config": {"KeyID": "KEY-ARN"}} to ca.json, ` +
+		Remedy: `write a configuration with the Provider "aws-kms", and your key's ARN as KeyID in its Config, to ca.json, ` +
 			"and run consul connect ca set-config -config-file ca.json -end-trust",
 	})
 	FormerRootKeyInSnapshots = defineReview(Definition{
@@ -177,7 +182,7 @@ var (
 	WildcardAllows = defineReview(Definition{
 		Code: "wildcard-allows", Severity: Error,
 		What:    "allows calls by a wildcard",
-		Remedy:  "add an intention for each caller and destination; then remove this one from service-intentions",
+		Remedy:  "list each call in services.yaml, or else add an intention for it; then remove this one, also from the files of lictor apply",
 		Command: "consul intention delete {source} {destination}",
 	})
 )

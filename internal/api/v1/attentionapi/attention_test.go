@@ -230,7 +230,8 @@ func TestAttention_CommandsQuoteNames(t *testing.T) {
 		for _, concern := range all {
 			for _, i := range concern.Items {
 				found++
-				if got, want := shelltest.Arguments(t, i.Command), []string{"config", "read", "-kind", "service-defaults", "-name", name}; !slices.Equal(got, want) {
+				want := []string{"config", "read", "-kind", "service-defaults", "-name", name, "-partition", "default", "-namespace", "default"}
+				if got := shelltest.Arguments(t, i.Command); !slices.Equal(got, want) {
 					t.Errorf("%s has the arguments %q, want %q", i.Command, got, want)
 				}
 			}

@@ -42,7 +42,7 @@ func (e *Explanation) measure(t *callstats.Traffic) *Measured {
 		m.Note = "tasks of " + e.Source + " are older than the name table, and may keep the old path: " + arrival.RestartAdvice
 	}
 	if e.Protocol == proxycfg.TCP {
-		m.What += fmt.Sprintf(`; if %s has Envoy and %s speaks HTTP, set Protocol = "http" in its service-defaults: `+
+		m.What += fmt.Sprintf(`; if %s has Envoy and %s speaks HTTP, set the protocol "http" in services.yaml or its service-defaults: `+
 			"with tcp, Envoy measures only connections, and not responses such as 500", e.Source, e.Destination)
 	}
 	return m

@@ -61,7 +61,7 @@ func TestExplain_Measured(t *testing.T) {
 		{name: "just allowed", protocol: "http", evidence: calldiag.Evidence{Traffic: traffic{Requests: 2, Errors: 2}, Denied: true},
 			want: "good true 0", what: "0 of 2 requests"},
 		{name: "only connections", protocol: "tcp", evidence: calldiag.Evidence{Traffic: traffic{Connections: 7}},
-			want: "good true 0", what: `orders speaks HTTP, set Protocol = "http"`},
+			want: "good true 0", what: `orders speaks HTTP, set the protocol "http"`},
 	} {
 		w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"orders","Protocol":"`+c.protocol+`"}`)
 		w.observe(c.evidence, nil, nil)

@@ -13,7 +13,8 @@ func (p *plan) adaptAdvice(result *configentry.TxnResult) {
 		return
 	}
 	adapt := func(text *string) {
-		if strings.Contains(*text, "set Protocol") || strings.Contains(*text, "set the same Protocol") {
+		setsProtocol := strings.Contains(*text, "set Protocol") || strings.Contains(*text, "set the same Protocol")
+		if setsProtocol && !strings.Contains(*text, servicesfile.Name) {
 			*text += "; for a service in " + servicesfile.Name + ", set its protocol there instead"
 		}
 	}

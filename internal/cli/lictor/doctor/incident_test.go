@@ -196,7 +196,7 @@ func TestDoctor_UnmeasuredCalls(t *testing.T) {
 		t.Errorf("the doctor returns %v and prints %s, want no error, and %q as skipped", err, printed, want)
 	}
 	text := clitest.Environment{Root: Command()}.Run(t).Out
-	if !strings.Contains(text, want) || !strings.Contains(text, `set Protocol = "http"`) {
+	if !strings.Contains(text, want) || !strings.Contains(text, `set the protocol "http" in services.yaml`) {
 		t.Errorf("without -all the doctor prints %s, want %q and the protocol to set", text, want)
 	}
 }

@@ -99,7 +99,8 @@ func (s *session) checkIntention(ctx context.Context, to configentry.Service) er
 		return fmt.Errorf("cannot read the intentions of %s: %w", to, err)
 	}
 	if !allowed {
-		return fmt.Errorf("no intention allows %s to call %s. To add one, run: consul intention create -allow %[1]s %[2]s", from, to)
+		return fmt.Errorf("no intention allows %s to call %s. Add the call to services.yaml, or without that file run: "+
+			"consul intention create -allow %[1]s %[2]s", from, to)
 	}
 	return nil
 }

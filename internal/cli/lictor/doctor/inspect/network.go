@@ -47,10 +47,12 @@ func (i *NetworkInterface) Owner() string {
 
 // SecurityGroup is a security group in the format of the EC2 API.
 type SecurityGroup struct {
-	ID      string      `xml:"groupId"`
-	Name    string      `xml:"groupName"`
-	Ingress []GroupRule `xml:"ipPermissions>item"`
-	Egress  []GroupRule `xml:"ipPermissionsEgress>item"`
+	ID          string      `xml:"groupId"`
+	Name        string      `xml:"groupName"`
+	Description string      `xml:"groupDescription"`
+	TagKeys     []string    `xml:"tagSet>item>key"`
+	Ingress     []GroupRule `xml:"ipPermissions>item"`
+	Egress      []GroupRule `xml:"ipPermissionsEgress>item"`
 }
 
 // GroupRule is a rule of a SecurityGroup.

@@ -98,6 +98,10 @@ func securityGroups(r report, n *inspect.Network, p *groupPath) {
 			"task": p.first.Name(), "target": p.target, "port": p.target.Port,
 			"groups": strings.Join(own.Groups, ", "), "group": group, "peer_group": peerGroup,
 		})
+		if remedy := managedRemedy(n, p, own, peer); remedy != "" {
+			f.Remedy = remedy
+			f.Command = ""
+		}
 		f.Calls = p.calls
 		r.addFinding(f)
 	}
@@ -119,6 +123,31 @@ func securityGroups(r report, n *inspect.Network, p *groupPath) {
 	}
 }
 
+// managedPorts are those that the groups of managed servers open: the API, gRPC, and the port of proxies.
+var managedPorts = []int{8501, 8503, 20000}
+
+// managedRemedy returns the remedy if the rule that own lacks is one of the groups of managed servers, else "".
+func managedRemedy(n *inspect.Network, p *groupPath, own, peer *inspect.NetworkInterface) string {
+	ownGroup, ownManaged := n.ManagedGroup(own)
+	peerGroup, peerManaged := n.ManagedGroup(peer)
+	_, callerManaged := n.ManagedGroup(p.from)
+	switch {
+	case !ownManaged && !peerManaged || !slices.Contains(managedPorts, p.target.Port):
+		return ""
+	case !callerManaged:
+		return "add the mesh's security group for tasks, the servers' output task_security_group, to " + p.first.Name() +
+			". If its own group is in client_security_groups, terraform apply restores that rule"
+	case p.target.Upstream.Name == "" && ownManaged != peerManaged: // these are other servers
+		return ""
+	case ownManaged != peerManaged:
+		return "add the mesh's security group for tasks, the servers' output task_security_group, to " + p.target.Upstream.String()
+	case ownGroup.IsOfCloudFormation() || p.target.Upstream.Name != "" && ownGroup.ID != peerGroup.ID: // nothing restores such a rule
+		return ""
+	}
+	return "run terraform apply for the module control-plane, which owns that rule of " + ownGroup.ID + " and restores it. " +
+		"A rule added by hand would make that apply fail"
+}
+
 // groupsForRule prefers a group that both ends have, since one rule in the mesh's group repairs the calls of all services.
 func groupsForRule(n *inspect.Network, own, peer *inspect.NetworkInterface, port int) (group, peerGroup string) {
 	// The mesh's group opens just this port to itself in both directions, so the remaining rule tells it from a team's shared group.
@@ -126,6 +155,11 @@ func groupsForRule(n *inspect.Network, own, peer *inspect.NetworkInterface, port
 		if rule.From == port && rule.To == port && rule.Peer == rule.Group && slices.Contains(peer.Groups, rule.Group) {
 			return rule.Group, rule.Group
 		}
+	}
+
+	ownGroup, ownManaged := n.ManagedGroup(own)
+	if managed, ok := n.ManagedGroup(peer); ok && ownManaged {
+		return ownGroup.ID, managed.ID
 	}
 
 	// Most tools append the mesh's group to a service's own, but Terraform keeps no order.
