@@ -126,7 +126,7 @@ func TestOverview_CausesFirstWithCodes(t *testing.T) {
 	for _, d := range finding.Definitions() {
 		expectPage(t, s.get("/ui/finding?code="+string(d.Code)), 200, "<h1>"+string(d.Code), "The manual has all codes")
 	}
-	expectText(t, s.get("/ui/finding?code=proxy-hangs"), "A proxy of NAME does not work")
+	expectText(t, s.get("/ui/finding?code=proxy-hangs"), "A proxy of ‹name› does not work")
 	expectPage(t, s.get("/ui/finding?code=none"), 404, "There is no finding with the code")
 }
 

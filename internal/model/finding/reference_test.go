@@ -109,7 +109,7 @@ func addTable(page *refdoc.Page, rows []*Definition, explained []Code) {
 		if slices.Contains(explained, d.Code) { // its heading is the anchor
 			name = "[" + refdoc.Code(string(d.Code)) + "](#" + string(d.Code) + ")"
 		}
-		page.Row(name, severityOf(d), meaningOf(d), remedyOf(d))
+		page.Row(name, severityOf(d), markdown(d.Meaning()), remedyOf(d))
 
 		if codes[d.Permission] == nil {
 			permissions = append(permissions, d.Permission)
@@ -132,22 +132,18 @@ func severityOf(d *Definition) string {
 	return string(d.Severity)
 }
 
-// meaningOf prefers the details, since related codes share a headline.
-func meaningOf(d *Definition) string {
-	if words := strings.Fields(placeholder.ReplaceAllString(d.What, "")); len(words) < 4 && d.Headline != "" {
-		return markdown(d.Headline)
-	}
-	return markdown(d.What)
-}
-
 func remedyOf(d *Definition) string {
 	if d.Remedy == "" || d.Command == "" {
-		return markdown(d.Remedy) + refdoc.Code(Generic(d.Command))
+		return markdown(d.Remedy) + refdoc.Code(generic(d.Command))
 	}
-	return strings.TrimSuffix(markdown(d.Remedy), ".") + ". Command: " + refdoc.Code(Generic(d.Command))
+	return strings.TrimSuffix(markdown(d.Remedy), ".") + ". Command: " + refdoc.Code(generic(d.Command))
 }
 
 // markdown returns a text with its placeholders in upper case.
 func markdown(template string) string {
-	return refdoc.Text(Generic(template))
+	return refdoc.Text(generic(template))
+}
+
+func generic(template string) string {
+	return placeholder.ReplaceAllStringFunc(template, func(match string) string { return strings.ToUpper(strings.Trim(match, "{}")) })
 }

@@ -90,9 +90,26 @@ func (c Code) Reference() string {
 
 var placeholder = regexp.MustCompile(`\{[a-z][a-z_]*\}`)
 
-// Generic returns a text of a Definition for readers, with its placeholders in upper case.
-func Generic(template string) string {
-	return placeholder.ReplaceAllStringFunc(template, func(match string) string { return strings.ToUpper(strings.Trim(match, "{}")) })
+// Part is a piece of a text of a Definition: its own words, and then a placeholder unless the text ends.
+type Part struct{ Text, Placeholder string }
+
+// Parts splits a text of a Definition for readers. Placeholders are named in words.
+func Parts(template string) (parts []Part) {
+	end := 0
+	for _, match := range placeholder.FindAllStringIndex(template, -1) {
+		name := strings.TrimPrefix(template[match[0]+1:match[1]-1], "quoted_")
+		parts = append(parts, Part{template[end:match[0]], strings.ReplaceAll(name, "_", " ")})
+		end = match[1]
+	}
+	return append(parts, Part{Text: template[end:]})
+}
+
+// Meaning returns the text that describes a code: the details, since related codes share a headline, unless they are mostly values.
+func (d *Definition) Meaning() string {
+	if words := strings.Fields(placeholder.ReplaceAllString(d.What, "")); len(words) < 4 && d.Headline != "" {
+		return d.Headline
+	}
+	return d.What
 }
 
 // expand replaces placeholders in one pass, so that those in a user's text stay text.

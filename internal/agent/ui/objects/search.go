@@ -41,6 +41,7 @@ func searchers() []searcher {
 	all := []searcher{
 		{"Services", searchServices, false}, {"Instances", searchInstances, true}, intentions.searcher(),
 		{"Nodes", searchNodes, false}, {"Peers", searchPeers, false}, {"Keys", searchKeys, true},
+		{"Findings", searchFindings, true},
 	}
 	for _, k := range formKinds() {
 		all = append(all, k.searcher())

@@ -17,5 +17,6 @@ var Pages = frame.Set{Templates: templates, Pages: []frame.Page{
 	{Path: "map", Title: "Map", Group: "Mesh", Show: showMap, Shared: true},
 	{Path: "call", Title: "Calls", Parent: "map", Show: showCall, Do: changeCall},
 	{Path: "finding", Title: "Finding", Show: showFinding},
+	{Path: "security", Title: "Security review", Show: showSecurityReview},
 	{Path: "refused", Title: "Refused login", Show: showRefused, Do: addRule},
 }}
