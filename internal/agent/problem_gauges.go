@@ -38,7 +38,7 @@ func (s *server) observeProblems() {
 		count = float64(problems.Count)
 	case s.raft.IsLeader(), leader == "":
 		if last := api.Gauges(); last.Count > 0 && last.Age < leaderlessAlarms {
-			problems.Report = last.Report
+			problems.Errors = last.Errors
 			count = float64(last.Count)
 		}
 	}
