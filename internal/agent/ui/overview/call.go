@@ -29,6 +29,8 @@ type callPage struct {
 	Findings traffic.Findings
 	Requests *traffic.Requests // to the destination; nil for a wildcard or a peer's service
 	explanation
+
+	HasServicesFile bool
 }
 
 // explanation is the part of /v1/connect/explain that the page shows.
@@ -152,6 +154,7 @@ func showCall(r *frame.Request) (_ any, err error) {
 			found := &callPage{call: c, To: r.ShortName(destination), Changes: changes(c), Ago: "not in the last hour"}
 			found.explanation = explained
 			found.markUnmeasured()
+			found.HasServicesFile = destination.Peer == "" && hasServicesFile(r, destination.Partition)
 			findings, _ := traffic.ReadFindings(r) // the page works without them
 			if found.Findings = findings.Between(source, destination); found.NoService() && c.Intention == "" {
 				found.Changes = nil

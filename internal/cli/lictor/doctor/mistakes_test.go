@@ -420,7 +420,7 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 			remedy: "grpc_tls = 8503"},
 		{name: "a port that a security group closes", define: []string{"-grpc-port", strconv.Itoa(silent.Addr().(*net.TCPAddr).Port)},
 			check: "settings", what: "web:1 cannot connect to the servers' gRPC port: 127.0.0.1:",
-			remedy: "aws ec2 authorize-security-group-ingress"},
+			remedy: "let the servers' security group admit the task at port"},
 		{name: "another address of the servers", define: []string{"-server-addr", "https://127.0.0.1:" + strconv.Itoa(free[0])},
 			check: "settings", what: "web:1 cannot connect to the servers' HTTPS port: nothing listens at 127.0.0.1:" + strconv.Itoa(free[0]),
 			remedy: "-server-addr"},
