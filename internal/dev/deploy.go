@@ -76,7 +76,7 @@ func (w *world) deployBadRevision(ctx context.Context, client *api.Client, good 
 		return "", err
 	}
 
-	result := fmt.Sprintf("ECS has rolled %s back to %s.", name, w.register(good))
+	result := fmt.Sprintf("ECS has rolled %s back to %s.\nThe overview and lictor doctor report that for 15 minutes.", name, w.register(good))
 	if status != deployment.RolledBack { // the user may have broken the good revision too, or stopped the servers
 		result = fmt.Sprintf("The deployment of %s has ended as %q, so %s was deployed again.", name, status, w.register(good))
 		if _, err := w.updateECSService(ctx, good); err != nil {
