@@ -44,7 +44,7 @@ func risingRejections(c *calls) (found []*problem) {
 		if all.health(0) != callstats.Failing || len(c.callers[source][callstats.ClientErrors]) > 0 {
 			continue
 		}
-		values := finding.Values{"figures": all.figures(0), "usual": fmt.Sprintf("%.0f%%", 100*c.service.Rejected[source])}
+		values := finding.Values{"figures": all.figures(0).Text, "usual": fmt.Sprintf("%.0f%%", 100*c.service.Rejected[source])}
 		values["usual_cause"] = usualCause(mainClientError(traffic))
 		found = append(found, c.callerProblem(source, finding.ClientErrorsRise, values))
 	}

@@ -122,7 +122,7 @@ func (c *calls) errorProblem(source configentry.Service) *problem {
 }
 
 // reportedProblem returns the problem for a cause that the proxies of source report, with the instances that do not respond.
-func (c *calls) reportedProblem(source configentry.Service, code finding.Code, figures string) *problem {
+func (c *calls) reportedProblem(source configentry.Service, code finding.Code, figures finding.Figures) *problem {
 	values, traffic := finding.Values{"figures": figures}, c.traffic(source)
 	switch results := traffic.Codes.Only(^traffic.Declared.Expected).Sorted(); {
 	case code == finding.ProxyHasNoInstance && len(c.callers[source][unreadable]) > 0:

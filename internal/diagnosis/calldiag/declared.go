@@ -132,6 +132,7 @@ func (c *calls) declaredProblem(t tally, found []*problem) *problem {
 	var explains func(*problem) bool
 	switch {
 	case slow > max(t.ongoing, statuses):
+		values["figures"] = describeShare(t.Failed, t.Calls).Text
 		values["failure"] = "take longer than " + d.SlowAfter.String()
 		values["usual_cause"] = "the application's CPU, and the services that it calls"
 		explains = func(p *problem) bool { return p.is(callstats.Slow) }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // proxyFailure is a failure that a proxy reports. The proxy is nil for the counters of a pair.
@@ -88,15 +89,19 @@ func (all failures) proxies() (found []*Proxy) {
 	return found
 }
 
-// figures returns the numbers as text. total is as for health.
-func (all failures) figures(total uint64) string {
+// figures returns the numbers for the text of a finding. total is as for health.
+func (all failures) figures(total uint64) finding.Figures {
 	failed, calls := all.sum()
+	figures := describeShare(failed, max(calls, total, 1))
 	if all[0].Cause == callstats.Stalled {
-		return fmt.Sprintf("%d still waiting", failed)
+		figures.Text = fmt.Sprintf("%d still waiting", failed)
 	}
-	return describeShare(failed, max(calls, total, 1))
+	if all[0].Cause == callstats.Slow || all[0].Cause == callstats.OneWay {
+		figures.Failed = 0
+	}
+	return figures
 }
 
-func describeShare(failed, calls uint64) string {
-	return fmt.Sprintf("%d of %d (%d%%) in the last minute", failed, calls, 100*failed/calls)
+func describeShare(failed, calls uint64) finding.Figures {
+	return finding.Figures{Failed: failed, Text: fmt.Sprintf("%d of %d (%d%%) in the last minute", failed, calls, 100*failed/calls)}
 }

@@ -22,7 +22,7 @@ type absence struct {
 	note   string // follows the details
 }
 
-func (c *calls) absenceProblem(source configentry.Service, a *absence, figures string) *problem {
+func (c *calls) absenceProblem(source configentry.Service, a *absence, figures finding.Figures) *problem {
 	code := a.code
 	a.values["figures"] = figures
 	if code == finding.CalledUnknown && c.isUnknown() {

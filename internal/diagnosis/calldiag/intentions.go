@@ -31,7 +31,7 @@ func denials(c *calls) (found []*problem) {
 func (c *calls) denial(pair *callstats.Counts, by *intention.Intention) *problem {
 	switch {
 	case pair.Reason == callstats.DeniedAtSource && c.isUnknown(): // an intention would not help
-		return c.absenceProblem(pair.Source, c.absent(c.to), "before they leave the caller's task")
+		return c.absenceProblem(pair.Source, c.absent(c.to), finding.Figures{Text: "before they leave the caller's task"})
 	case by == nil:
 		p := c.callerProblem(pair.Source, finding.CallsDeniedByDefault, nil)
 		if pair.Source.Peer == "" { // the command has no flag for a peer

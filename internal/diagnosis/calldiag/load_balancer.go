@@ -108,7 +108,7 @@ func mergeLoadBalancers(ofService []*problem) (merged []*problem) {
 		}
 		ofService[i].What += ". The load balancer's calls are affected too"
 		if len(p.failures) > 0 {
-			ofService[i].What += ": " + p.failures.worst().figures(0)
+			ofService[i].What += ": " + p.failures.worst().figures(0).Text
 		}
 	}
 	return merged

@@ -120,7 +120,8 @@ func zoneProblem(zone finding.Subject, problems []*problem) *problem {
 
 	merged.Finding = finding.New(code, zone, finding.Values{
 		"services": listFirst(names, len(names), ", "), "symptoms": listFirst(symptoms, len(symptoms), "; "),
-		"figures": failedCalls(inside), "elsewhere": failedCalls(outside), "latency": latency(inside), "usual": latency(outside),
+		"figures":   finding.Figures{Failed: inside.Failed, Text: failedCalls(inside)},
+		"elsewhere": failedCalls(outside), "latency": latency(inside), "usual": latency(outside),
 	})
 	merged.Severity, merged.Cause = problems[0].Severity, problems[0].Cause
 	merged.Services, merged.Instances = services, instances[:min(len(instances), maxInstances)]

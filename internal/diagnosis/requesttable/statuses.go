@@ -30,11 +30,8 @@ func (f *Facts) statuses() []StatusRow {
 }
 
 func addCounts[K comparable](sums map[K]requeststats.Counts, key K, counts requeststats.Counts) {
-	for status, n := range counts {
-		if sums[key] == nil {
-			sums[key] = requeststats.Counts{}
-		}
-		sums[key][status] += n
+	if len(counts) > 0 {
+		sums[key] = sums[key].Plus(counts)
 	}
 }
 

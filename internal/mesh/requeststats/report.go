@@ -37,6 +37,20 @@ func (r *Report) setStatuses(s Statuses) {
 // Counts has numbers of requests by status.
 type Counts map[Status]uint64
 
+// Plus adds other counts to c, which may be nil, and returns the sum.
+func (c Counts) Plus(other Counts) Counts {
+	for status, n := range other {
+		if c == nil {
+			c = Counts{}
+		}
+		c[status] += n
+	}
+	return c
+}
+
+// IsExact reports whether there are requests, and the status of each is known.
+func (c Counts) IsExact() bool { return len(c) > 0 && c[Unknown] == 0 }
+
 // Upstream has the requests to one service.
 type Upstream struct {
 	Service configentry.Service // the called service

@@ -50,6 +50,14 @@ func GRPC(status int) Status {
 	return grpcOK + Status(status)
 }
 
+// Code returns the number of a status of HTTP or gRPC.
+func (s Status) Code() (code int, isGRPC bool) {
+	if s >= grpcOK {
+		return int(s - grpcOK), true
+	}
+	return int(s), false
+}
+
 // String returns a name such as "502", "gRPC Unavailable" or "abandoned".
 func (s Status) String() string {
 	switch {

@@ -99,6 +99,7 @@ type Finding struct {
 	Remedy   string // what to do, as text
 	Command  string `json:",omitempty"` // solves or explains the problem
 
+	Failed    uint64    `json:",omitempty"` // the calls of the last minute that have failed or hang, if `What` has their number
 	Instances []string  `json:",omitempty"` // IDs of the first affected proxies
 	Times     int       `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last      time.Time `json:",omitzero"`  // time of the last occurrence
@@ -153,6 +154,15 @@ func (f Finding) String() string { return string(f.Severity) + " " + string(f.Co
 // Values are the values for the placeholders in the texts of a Definition.
 type Values map[string]any
 
+// Figures is the value of the placeholder {figures} for calls that have failed or hang.
+type Figures struct {
+	Failed uint64
+	Text   string
+}
+
+// String returns the text.
+func (f Figures) String() string { return f.Text }
+
 // New returns a finding with the severity, delay and texts of its code. The placeholder {name} defaults to the subject's name.
 func New(code Code, subject Subject, values Values) Finding {
 	d := code.Definition()
@@ -160,6 +170,9 @@ func New(code Code, subject Subject, values Values) Finding {
 	f := Finding{
 		Code: code, Severity: d.Severity, Subject: subject, Cause: d.Cause, Delay: d.Delay,
 		Headline: text(d.Headline), What: text(d.What), Remedy: text(d.Remedy),
+	}
+	if figures, ok := values["figures"].(Figures); ok && strings.Contains(d.What, "{figures}") {
+		f.Failed = figures.Failed
 	}
 	if words := strings.Fields(d.Command); len(words) > 0 {
 		for i, word := range words {

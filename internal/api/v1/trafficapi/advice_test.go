@@ -202,7 +202,7 @@ func TestAdvice_Rollback(t *testing.T) {
 			}
 			found, _, err = w.api.Explain(apitest.Ctx, caller, defaultService("web"), []configentry.Service{defaultService("api")}, nil)
 			wantOne(t, "Explain", found, err, c.want)
-			figures, _, err := w.api.Graph.Instances(apitest.Ctx, caller, w.api.Calls, defaultService("api"), operation.Read{})
+			figures, _, err := w.api.Graph.Instances(apitest.Ctx, caller, w.api.Calls, defaultService("api"), false, operation.Read{})
 			wantOne(t, "Instances", figures.Advice, err, c.want)
 		})
 	}

@@ -64,7 +64,7 @@ func TestFindings_BothProxies(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, _, err := graph.Instances(apitest.Ctx, w.Root, known, pair.Destination, operation.Read{})
+			got, _, err := graph.Instances(apitest.Ctx, w.Root, known, pair.Destination, false, operation.Read{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
+	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -34,6 +35,11 @@ type ServiceFigures struct {
 
 	LoadBalancer *loadbalancer.Calls `json:",omitempty"` // missing unless it has one, or the setting for one
 	Advice       []finding.Finding   `json:",omitempty"` // why calls of its load balancer are not measured, or not judged for rollback
+
+	// With ?requests, these have the response of `/v1/connect/requests/{service}`, and the sum of all calls, also of callers that the token
+	// may not read. All figures then count the same requests as these tables.
+	Requests *requesttable.Tables      `json:",omitempty"`
+	Total    *callstats.ServiceTraffic `json:",omitempty"`
 }
 
 // PairFigures are the calls from or to another service.
@@ -65,7 +71,8 @@ type GroupFigures struct {
 
 // Instances returns the figures of a service by instance, revision and subset. It needs service:read and intention:read, and
 // omits instances on nodes that the caller may not read.
-func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, service configentry.Service, r operation.Read,
+func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, service configentry.Service, withRequests bool,
+	r operation.Read,
 ) (*ServiceFigures, operation.Meta, error) {
 	r.MinIndex = 0
 	var out *ServiceFigures
@@ -76,13 +83,26 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 			}
 		}
 		service := service.Folded()
-		responses := known.OfAgents(ctx)
+		responses := known.reported(ctx, nil)
+		var tables *requesttable.Tables
+		if withRequests {
+			requests, err := e.requestFacts(ctx, tx, caller, known, responses, service)
+			if err != nil {
+				return 0, err
+			}
+			tables = requesttable.Build(requests)
+			responses = judge.WithExactCounts(responses, requests.Reports, service)
+		}
+		responses = known.judged(responses)
 		facts, err := e.readFacts(tx, caller, responses, service)
 		if err != nil {
 			return 0, err
 		}
 		out = serviceFigures(facts, service)
 		out.addPairs(facts, service)
+		if out.Requests = tables; withRequests {
+			out.Total = totalOf(facts.Pairs, latestStatuses(responses), service)
+		}
 		out.Problems = finding.CallProblems(findingsOf(e.listed(tx, facts), concerning(service)))
 
 		balancers, err := e.loadBalancersOf(tx, caller, latestStatuses(responses), service)
@@ -96,6 +116,16 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), err
 	})
 	return out, meta, err
+}
+
+// totalOf returns the sum of the calls to a service, or nil if none are measured.
+func totalOf(pairs []callstats.Counts, statuses judge.Statuses, service configentry.Service) *callstats.ServiceTraffic {
+	all := slices.Concat(pairs, judge.LoadBalancerCounts(judge.Statuses{service: statuses[service]}))
+	sum := sumTraffic(all, service.Partition, func(s configentry.Service) bool { return s.Folded() == service })
+	if len(sum.Services) == 0 {
+		return nil
+	}
+	return &sum.Services[0]
 }
 
 func serviceFigures(facts *calldiag.Facts, service configentry.Service) *ServiceFigures {
@@ -209,5 +239,5 @@ func listeners(facts *calldiag.Facts, service configentry.Service) []callstats.L
 // instances handles GET /v1/connect/instances/{service}.
 func (a *API) instances(r *httpserver.Request) (any, error) {
 	service := configentry.Service{Name: r.PathValue("service"), Scope: r.Scope}
-	return r.Answer(a.Graph.Instances(r.Context(), r.Caller, a.Calls, service, r.Read))
+	return r.Answer(a.Graph.Instances(r.Context(), r.Caller, a.Calls, service, r.Query.Has("requests"), r.Read))
 }

@@ -221,7 +221,7 @@ func (s *story) wantFailing(want bool) func() {
 		}
 		sum, _, err := s.api.Graph.Traffic(apitest.Ctx, s.Root, s.api.Calls, tenancy.DefaultName, operation.Read{})
 		s.must(err)
-		page, _, err := s.api.Graph.Instances(apitest.Ctx, s.Root, s.api.Calls, named("api"), operation.Read{})
+		page, _, err := s.api.Graph.Instances(apitest.Ctx, s.Root, s.api.Calls, named("api"), false, operation.Read{})
 		s.must(err)
 		newest := page.Revisions[len(page.Revisions)-1]
 		for _, failed := range []uint64{sum.Errors, newest.Traffic.Errors} {

@@ -73,7 +73,7 @@ func TestLoadBalancer_CountsAndIsNoService(t *testing.T) {
 		t.Errorf("the load balancer's calls are %s on the map, want failing", got)
 	}
 
-	f, _, err := w.Graph.Instances(apitest.Ctx, w.Root, w.Calls, named("web"), operation.Read{})
+	f, _, err := w.Graph.Instances(apitest.Ctx, w.Root, w.Calls, named("web"), false, operation.Read{})
 	if err != nil || len(f.Callers) != 0 || f.Traffic.Errors != 240 || f.Instances[0].Traffic.Errors != 240 || len(f.Problems) != 1 {
 		t.Fatalf("Instances() = %+v, %v, want 240 errors of the service and its task, a problem, and no calling service", f, err)
 	}
@@ -96,7 +96,7 @@ func TestLoadBalancer_SuccessesHaveNoCode(t *testing.T) {
 	var monitor callstats.Monitor
 	monitor.Inbound(callstats.Traffic{Requests: 50}, callstats.AppErrors)
 	w := newBalanced(t, "20080", monitor.LoadBalancerCalls(time.Now()))
-	f, _, err := w.Graph.Instances(apitest.Ctx, w.Root, w.Calls, named("web"), operation.Read{})
+	f, _, err := w.Graph.Instances(apitest.Ctx, w.Root, w.Calls, named("web"), false, operation.Read{})
 	if err != nil || f.Traffic.Requests != 50 || f.Traffic.Codes != (callstats.Codes{}) {
 		t.Errorf("Instances() = %+v, %v, want 50 requests without codes", f, err)
 	}

@@ -35,7 +35,7 @@ func (e Graph) Requests(ctx context.Context, caller acl.Caller, known *Calls, se
 				return 0, err
 			}
 		}
-		facts, err := e.requestFacts(ctx, tx, caller, known, service.Folded())
+		facts, err := e.requestFacts(ctx, tx, caller, known, known.reported(ctx, nil), service.Folded())
 		if err != nil {
 			return 0, err
 		}
@@ -54,9 +54,10 @@ func mayReadPaths(caller acl.Caller, service configentry.Service) bool {
 	return !mayBeTask || caller.Allowed(service.Scope, acl.OperatorRead, "") || caller.Allowed(service.Scope, acl.ServiceWrite, service.Name)
 }
 
-func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller, known *Calls, service configentry.Service,
+// requestFacts returns the facts about a service. The request for the responses has made client agents send their reports.
+func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller, known *Calls, responses []callstats.AgentCounts,
+	service configentry.Service,
 ) (*requesttable.Facts, error) {
-	responses := known.reported(ctx, nil) // This also makes client agents send their reports.
 	r := &factReader{tx: tx, statuses: latestStatuses(responses)}
 	called := &calldiag.Service{}
 	r.addProxies(service, called)
