@@ -2,7 +2,9 @@ package catalogapi
 
 import (
 	"context"
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/go-memdb"
@@ -17,15 +19,16 @@ import (
 
 // FoundInstance is a result of SearchInstances.
 type FoundInstance struct {
-	Service, ID, Node, Address string // the instance's service name, ID, node and address
+	Service, ID, Node, Address string // the instance's service name, ID, node and address, which may be that of the node
+	Port                       int    // of the instance
 	tenancy.Scope
 }
 
 // maxFoundInstances is the maximum number of results of SearchInstances.
 const maxFoundInstances = 50
 
-// SearchInstances returns the first readable instances, except sidecars, with f.Name in their ID, address or metadata values,
-// in any case.
+// SearchInstances returns the first readable instances, except sidecars, with f.Name in their ID, metadata values, or address and
+// port, in any case.
 func (e *Catalog) SearchInstances(ctx context.Context, caller acl.Caller, f Find) ([]FoundInstance, operation.Meta, error) {
 	var out []FoundInstance
 	text := strings.ToLower(f.Name)
@@ -39,9 +42,21 @@ func (e *Catalog) SearchInstances(ctx context.Context, caller acl.Caller, f Find
 		instances, err := v.tx.Instances(nil, v.Scope)
 		for _, i := range instances {
 			// Permissions come first: whether results were left out must not depend on the text.
-			if v.readsService(i.Scope, i.Service.Service) && v.readsNode(i.Scope, i.Node) && len(out) < maxFoundInstances &&
-				i.Kind != catalog.KindConnectProxy && containsText(i, text) {
-				out = append(out, FoundInstance{i.Service.Service, i.ID, i.Node, i.Address, i.Scope})
+			if !v.readsService(i.Scope, i.Service.Service) || !v.readsNode(i.Scope, i.Node) || len(out) == maxFoundInstances {
+				continue
+			}
+			found := FoundInstance{i.Service.Service, i.ID, i.Node, i.Address, i.Port, i.Scope}
+			if found.Address == "" {
+				node, err := v.tx.Node(nil, i.Partition, i.Node)
+				if err != nil {
+					return 0, err
+				}
+				if node != nil {
+					found.Address = node.Address
+				}
+			}
+			if i.Kind != catalog.KindConnectProxy && containsText(i, found.Address, text) {
+				out = append(out, found)
 			}
 		}
 		return index, err
@@ -49,8 +64,8 @@ func (e *Catalog) SearchInstances(ctx context.Context, caller acl.Caller, f Find
 	return out, meta, err
 }
 
-func containsText(i *catalog.Instance, text string) bool {
-	values := []string{i.ID, i.Address}
+func containsText(i *catalog.Instance, address, text string) bool {
+	values := []string{i.ID, address, net.JoinHostPort(address, strconv.Itoa(i.Port))}
 	for _, value := range i.Meta {
 		values = append(values, value)
 	}
