@@ -269,7 +269,7 @@ func TestIntention_NamesInOtherPartition(t *testing.T) {
 		"service?partition=pay&name=api":            {">team/shop<", ">default/default/web<", "An intention allows calls from team/shop", "An intention allows calls from default/default/web"},
 		"map?partition=pay&service=pay/default/api": {"api and its neighbours", ">team/shop<", ">default/default/web<"},
 		"service?partition=pay&ns=team&name=shop": {
-			">team/api<", ">api<", ">default/default/api<", ">api of peer other<", ">default/default/shop<",
+			">team/api<", ">default/api<", ">default/default/api<", ">api of peer other<", ">default/default/shop<",
 		},
 	} {
 		expectPage(t, s.get("/ui/"+page), 200, texts...)

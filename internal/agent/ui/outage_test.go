@@ -3,6 +3,7 @@ package ui_test
 import (
 	"fmt"
 	"math"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -127,6 +128,7 @@ func TestServicePage_WithoutStatuses(t *testing.T) {
 	expectText(t, s.get("/ui/service?name=api"), codes, "request_paths = true")
 
 	s.missing = func(path string) bool { return strings.HasPrefix(path, "/v1/connect/requests/") }
+	s.onQuery = func(q url.Values) { q.Del("requests") }
 	expectText(t, s.get("/ui/service?name=api"), codes, "Not available")
 	expectText(t, s.get("/ui/"+webToAPI), "Stages of a call", "Not available")
 }

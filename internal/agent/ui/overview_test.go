@@ -125,7 +125,7 @@ func TestMap_TrafficAndHealth(t *testing.T) {
 	s.logIn(routestest.Management)
 	page := s.get("/ui/map")
 	expectCall(t, page, "web", "api", "requests/s, 10% errors, median 18 ms, P95 24 ms")
-	expectCall(t, page, "api", "db", "no calls in the last minute")
+	expectCall(t, page, "api", "db", "no requests or new connections in the last minute")
 	expectCall(t, page, "db", "web", "no metrics from this proxy")
 	expectPage(t, page, 200, "1 of 1 critical", "1 healthy")
 	expectPage(t, s.get("/ui/call?source=default%2Fdefault%2Fweb&destination=default%2Fdefault%2Fapi"), 200, "<dt>Last minute</dt>", "10% errors")
@@ -135,7 +135,7 @@ func TestMap_TrafficAndHealth(t *testing.T) {
 	if regexp.MustCompile(`\bapi\b`).MatchString(page.Body.String()) {
 		t.Errorf("the page names a service that the token may not read: %s", page.Body)
 	}
-	expectPage(t, s.get("/ui/map?find=A"), 200, "No service that you may view has “A” in its name.")
+	expectPage(t, s.get("/ui/map?find=A"), 200, "No service that you may view matches “A”.")
 	s.logIn(routestest.Management)
 	expectPage(t, s.get("/ui/map?find=A"), 200, `<p id="found"><a href="/ui/map?service=default%2Fdefault%2Fapi">api</a></p>`)
 }
@@ -189,7 +189,7 @@ func TestStartPage_OtherPartitions(t *testing.T) {
 	if page := s.get("/ui/?partition=pay").Body.String(); strings.Contains(page, "Other partitions") {
 		t.Error(page)
 	}
-	expectPage(t, s.get("/ui/?partition=payy"), 404, "There is no partition &#34;payy&#34;.")
+	expectPage(t, s.get("/ui/?partition=payy"), 404, "No partition named <bdi>payy</bdi> is known.")
 	s.logIn(s.Token("stranger", `key "a" { policy = "read" }`))
 	expectPage(t, s.get("/ui/?partition=pay"), 200, "No visible problems")
 	if page := s.get("/ui/").Body.String(); strings.Contains(page, "pay") || strings.Contains(page, "No problems") || strings.Contains(page, "no critical checks") {

@@ -72,6 +72,8 @@ func newSite(t testing.TB, change ...func(*routestest.Served)) *site {
 				case s.requests.Load() != nil && strings.HasPrefix(r.URL.Path, "/v1/connect/requests/"):
 					_ = json.NewEncoder(w).Encode(s.requests.Load()) // the page reports a truncated response
 					return
+				case s.requests.Load() != nil && strings.HasPrefix(r.URL.Path, "/v1/connect/instances/"):
+					r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "requests=", "", 1) // the page then reads them from their own route
 				case s.deployments.Load() != nil && strings.HasPrefix(r.URL.Path, "/v1/connect/deployments/"):
 					_ = json.NewEncoder(w).Encode(s.deployments.Load()) // the page reports a truncated response
 					return

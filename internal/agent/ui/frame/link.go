@@ -52,6 +52,17 @@ func (r *Request) Link(page string, pairs ...any) string {
 	return r.ui.base + page + "?" + q.Encode()
 }
 
+// Relink returns the address of this page with another value of one parameter.
+func (r *Request) Relink(name, value string) string {
+	var pairs []any
+	for other := range r.URL.Query() {
+		if other != unsavedParameter {
+			pairs = append(pairs, other, r.Get(other))
+		}
+	}
+	return r.Link(r.PagePath(), append(pairs, name, value)...)
+}
+
 // ServiceLink returns the address of a page about a service, in the partition and namespace of that service. It returns "" for a
 // wildcard and for the service of a peer, which have no pages.
 func (r *Request) ServiceLink(page string, s configentry.Service) string {

@@ -105,7 +105,7 @@ func (u *UI) showLogin(w http.ResponseWriter, r *Request, code int, page loginPa
 // login starts a session with the secret of a token, or with a login at an auth method.
 func (u *UI) login(w http.ResponseWriter, r *Request) {
 	if r.Method != http.MethodPost {
-		u.showLogin(w, r, http.StatusOK, loginPage{Next: u.base}, "")
+		u.showLogin(w, r, http.StatusOK, loginPage{Next: r.Link("")}, "")
 		return
 	}
 	if err := u.parseForm(r, maxLogin); err != nil {

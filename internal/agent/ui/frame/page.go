@@ -32,6 +32,8 @@ type Page struct {
 	// Shared is set for pages whose content depends only on the address and the permissions of the token. Their updates are
 	// rendered once for all who may see the same.
 	Shared bool
+	// AnyScope is set for pages that also work if the partition or the namespace in their address does not exist.
+	AnyScope bool
 	// Show returns the data for the template.
 	Show func(*Request) (any, error)
 	// Do handles a form and returns the address to redirect to, or "" to show this page again. Pages without forms have

@@ -174,6 +174,9 @@ func (u *UI) serve(w http.ResponseWriter, r *Request, page *Page) {
 	if r.wasLeaderless == (r.Header.Get(leaderlessHeader) != "") { // otherwise the content in the browser is outdated
 		r.since, _ = strconv.ParseUint(r.Header.Get("Lictor-Since"), 10, 64)
 	}
+	if u.refuseUnknownScope(w, r) {
+		return
+	}
 	code, view := http.StatusOK, &View{Request: r}
 	if r.Method == http.MethodPost {
 		next, err := u.handleForm(w, r, page)

@@ -11,11 +11,11 @@ import (
 // Unknown is the data of the template "unknown-name": nothing of a name is known, so it may be a mistake.
 type Unknown struct {
 	What, Name string
-	Near       []NearName
+	Near       []NamedLink
 }
 
-// NearName is an existing object that the user may have meant.
-type NearName struct{ Name, Link string }
+// NamedLink is the name of an object, with the address of its page.
+type NamedLink struct{ Name, Link string }
 
 // UnknownAmong returns the notice for a name that is not among names, else nil. Link returns the page of an existing name.
 func UnknownAmong(what, name string, names []string, link func(name string) string) *Unknown {
@@ -24,7 +24,7 @@ func UnknownAmong(what, name string, names []string, link func(name string) stri
 	}
 	u := &Unknown{What: what, Name: name}
 	for _, near := range NearNames(name, names, func(name string) string { return name }) {
-		u.Near = append(u.Near, NearName{Name: near, Link: link(near)})
+		u.Near = append(u.Near, NamedLink{Name: near, Link: link(near)})
 	}
 	return u
 }

@@ -69,8 +69,8 @@ func describeTarget(r *frame.Request, c *api.CompiledDiscoveryChain, condition, 
 	if place, ok := strings.CutSuffix(t.ID, "."+t.Datacenter); ok {
 		partition = place[strings.LastIndexByte(place, '.')+1:]
 	}
-	step.Name = r.ShortName(frame.Service(partition, t.Namespace, t.Service))
-	step.Link = r.Link("service", "name", t.Service, "ns", t.Namespace, "partition", partition)
+	target := frame.Service(partition, t.Namespace, t.Service)
+	step.Name, step.Link = r.ShortName(target), r.ServiceLink("service", target)
 	if t.ServiceSubset != "" {
 		step.Note = "subset " + t.ServiceSubset
 	}

@@ -121,7 +121,8 @@ func (c *Change) subject(r *frame.Request) (name, link string) {
 	if c.Kind == api.ProxyDefaults || c.Kind == api.MeshConfig {
 		return "all services", ""
 	}
-	return r.ShortName(frame.Service(c.Partition, c.Namespace, c.Service)), r.Link("service", "name", c.Service, "ns", c.Namespace, "partition", c.Partition)
+	s := frame.Service(c.Partition, c.Namespace, c.Service)
+	return r.ShortName(s), r.ServiceLink("service", s)
 }
 
 // Status returns the new status of a check, "" for other changes.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -16,7 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/catalog"
-	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // serviceDetails is the response of /v1/connect/instances.
@@ -27,7 +28,9 @@ type serviceDetails struct {
 	Callers, Called    []pairFigures
 	Traffic            callstats.Traffic // the sum of Callers and LoadBalancer
 	LoadBalancer       *loadbalancer.Calls
-	Advice             []finding.Finding
+	Advice             traffic.Findings
+	Requests           *traffic.Requests
+	Total              callstats.ServiceTraffic // of all callers
 }
 
 type instanceDetails struct {
@@ -48,10 +51,28 @@ type instanceGroup struct {
 // Figures returns the figures of the group.
 func (g instanceGroup) Figures() traffic.Figures { return traffic.FiguresOf(g.Traffic) }
 
-func readDetails(r *frame.Request, service string) (d serviceDetails, err error) {
-	_, err = r.Client.Raw().Query("/v1/connect/instances/"+frame.Segment(service), &d, r.Once())
-	d.Problems.AddPeriods(r)
+// readDetails returns all figures of a service from one reading, so that they agree.
+func readDetails(r *frame.Request, service configentry.Service) (d serviceDetails, err error) {
+	q := frame.WithQuery(r.Once(), url.Values{"requests": {""}})
+	q.Partition, q.Namespace = service.Partition, service.Namespace
+	_, err = r.Client.Raw().Query("/v1/connect/instances/"+frame.Segment(service.Name), &d, q)
+	d.Problems.On(r)
+	d.Advice.On(r)
+	if d.Requests == nil { // after an error, and from a server of 0.7.0
+		d.Requests, d.Total.Traffic = traffic.ReadRequests(r, service), d.Traffic
+	}
 	return d, err
+}
+
+// ReadCallsTo returns the statuses of a service, and from the same reading its problems and the traffic of one caller, which may be nil.
+func ReadCallsTo(r *frame.Request, source, service configentry.Service) (*traffic.Requests, traffic.Findings, *callstats.Traffic) {
+	d, _ := readDetails(r, service) // the requests have a note about an error
+	for i := range d.Callers {
+		if traffic.KeyOf(d.Callers[i].Service) == traffic.KeyOf(source) {
+			return d.Requests, d.Problems, &d.Callers[i].Traffic
+		}
+	}
+	return d.Requests, d.Problems, nil
 }
 
 // instance is an instance with the checks and the figures of its sidecar.
@@ -125,7 +146,7 @@ func showInstance(r *frame.Request) (any, error) {
 		return nil, err
 	}
 	proxies, _, _ := r.Client.Health().Connect(frame.Segment(service), "", false, nil) // the page works without sidecar and figures
-	details, _ := readDetails(r, service)
+	details, _ := readDetails(r, r.PageService(service))
 	entries = slices.DeleteFunc(withSidecars(entries, proxies), func(e *api.ServiceEntry) bool {
 		return e.Node.Node != node || e.Service.ID != id
 	})

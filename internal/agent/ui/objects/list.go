@@ -63,7 +63,7 @@ func paginate[T any](r *frame.Request, all []T, text func(T) string, pairs ...an
 	if l.Find != "" {
 		found = nil
 		for _, one := range all {
-			if strings.Contains(strings.ToLower(text(one)), strings.ToLower(l.Find)) {
+			if hasText(text(one), l.Find) {
 				found = append(found, one)
 			}
 		}
@@ -114,7 +114,7 @@ func paginateQuery[T, R any](r *frame.Request, path string, query url.Values, ro
 		}
 		seen += len(found)
 		for _, one := range found {
-			if shown, text := row(one); strings.Contains(strings.ToLower(text), strings.ToLower(l.Find)) {
+			if shown, text := row(one); hasText(text, l.Find) {
 				l.Rows = append(l.Rows, shown)
 			}
 		}

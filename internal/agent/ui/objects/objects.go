@@ -31,7 +31,7 @@ func pages() []frame.Page {
 		frame.Page{Path: "peering", Title: "Peer", Parent: "peerings", Show: showPeering},
 		frame.Page{Path: "keys", Title: "Keys", Group: "Cluster", Show: showKeys},
 		frame.Page{Path: "key", Title: "Key", Parent: "keys", Show: showKey, Do: changeKey},
-		frame.Page{Path: "places", Title: "Partition and namespace", Show: showScopes},
+		frame.Page{Path: "places", Title: "Partition and namespace", Show: showScopes, AnyScope: true},
 	)
 	for _, k := range formKinds() {
 		all = append(all, k.pages()...)

@@ -7,6 +7,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // peeringRow is a connection to another cluster in the list.
@@ -54,6 +56,24 @@ func showPeerings(r *frame.Request) (any, error) {
 type peeringPage struct {
 	peeringRow
 	Properties []property
+	Exported   []frame.NamedLink
+}
+
+// exportedServices links the names of a peering's status, which have no namespace, unless several services have that name or none.
+func exportedServices(r *frame.Request, names []string) (exported []frame.NamedLink) {
+	all, _, _ := ReadServices(r, tenancy.Wildcard, r.Once()) // the page works without links
+	byName := map[string][]configentry.Service{}
+	for _, s := range all {
+		byName[tenancy.Fold(s.Name)] = append(byName[tenancy.Fold(s.Name)], s.Service())
+	}
+	for _, name := range names {
+		one := frame.NamedLink{Name: name}
+		if found := byName[tenancy.Fold(name)]; len(found) == 1 {
+			one.Link = r.ServiceLink("service", found[0])
+		}
+		exported = append(exported, one)
+	}
+	return exported
 }
 
 func showPeering(r *frame.Request) (any, error) {
@@ -71,5 +91,5 @@ func showPeering(r *frame.Request) (any, error) {
 	return peeringPage{row, []property{
 		{"Datacenter", p.Remote.Datacenter}, {"Partition", p.Remote.Partition}, {"Last contact", row.LastContact},
 		{"Servers", strings.Join(p.PeerServerAddresses, ", ")}, {"Deleted", formatTime(p.DeletedAt)},
-	}}, nil
+	}, exportedServices(r, p.StreamStatus.ExportedServices)}, nil
 }

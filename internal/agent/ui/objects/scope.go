@@ -1,8 +1,6 @@
 package objects
 
 import (
-	"cmp"
-
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -15,7 +13,7 @@ type scopePage struct {
 }
 
 func showScopes(r *frame.Request) (any, error) {
-	p := scopePage{Partition: cmp.Or(r.Get("partition"), "default")}
+	p := scopePage{Partition: r.Partition()}
 	some, _, err := r.Client.Partitions().List(r.Context(), nil)
 	if reason.TokenUnknown(err) {
 		return nil, err

@@ -1,8 +1,10 @@
 package objects
 
 import (
+	"net"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -39,7 +41,7 @@ type searcher struct {
 
 func searchers() []searcher {
 	all := []searcher{
-		{"Services", searchServices, false}, {"Instances", searchInstances, true}, intentions.searcher(),
+		{"Services", searchServices, true}, {"Instances", searchInstances, true}, intentions.searcher(),
 		{"Nodes", searchNodes, false}, {"Peers", searchPeers, false}, {"Keys", searchKeys, true},
 		{"Findings", searchFindings, true},
 	}
@@ -63,7 +65,7 @@ func showSearch(r *frame.Request) (any, error) {
 			p.Skipped = append(p.Skipped, strings.ToLower(s.title))
 		}
 		results = slices.DeleteFunc(results, func(found searchResult) bool {
-			return !s.filtered && !strings.Contains(strings.ToLower(found.Name+" "+found.Note), strings.ToLower(p.Text))
+			return !s.filtered && !hasText(found.Name+" "+found.Note, p.Text)
 		})
 		slices.SortStableFunc(results, func(a, b searchResult) int {
 			return rankOf(strings.EqualFold(a.Name, p.Text)) - rankOf(strings.EqualFold(b.Name, p.Text))
@@ -75,22 +77,19 @@ func showSearch(r *frame.Request) (any, error) {
 	return p, nil
 }
 
-func searchServices(r *frame.Request, _ string) (found []searchResult, err error) {
-	all, _, err := ReadServices(r, "*", r.Once())
+func searchServices(r *frame.Request, text string) (found []searchResult, err error) {
+	all, err := servicesNamed(r, text)
 	for _, s := range all {
-		link := r.Link("service", "name", s.Name, "ns", s.Namespace)
-		found = append(found, searchResult{r.ShortName(frame.Service(s.Partition, s.Namespace, s.Name)), strings.Join(s.Tags, " "), link})
+		found = append(found, searchResult{r.ShortName(s.Service()), strings.Join(s.Tags, " "), r.ServiceLink("service", s.Service())})
 	}
 	return found, err
 }
 
 func searchInstances(r *frame.Request, text string) (found []searchResult, err error) {
-	var all []struct{ Service, ID, Node, Address, Namespace string }
-	q := frame.WithQuery(r.Once(), url.Values{"text": {text}, "ns": {"*"}})
-	_, err = r.Client.Raw().Query("/v1/catalog/search", &all, q)
+	all, err := findInstances(r, text)
 	for _, i := range all {
 		link := r.Link("instance", "service", i.Service, "node", i.Node, "id", i.ID, "ns", i.Namespace)
-		found = append(found, searchResult{i.ID, i.Address, link})
+		found = append(found, searchResult{i.ID, net.JoinHostPort(i.Address, strconv.Itoa(i.Port)), link})
 	}
 	return found, err
 }

@@ -55,6 +55,9 @@ type servicePage struct {
 	Health
 	failureReasons
 	Name       string
+	Unknown    *frame.Unknown // nothing is known of the name
+	Hidden     bool           // it has instances that the token may not view
+	LacksNodes bool           // for that, it lacks only node:read
 	Properties []property
 	Rollouts   []rollout
 	Instances  *list[*instance]
@@ -103,7 +106,10 @@ func showService(r *frame.Request) (any, error) {
 		r.NeedRules(r.ScopeOf(""), serviceRules(name))
 	}
 	p := servicePage{r: r, Name: name, Health: healthOf(instances)}
-	p.Dashboard = r.DashboardLink(cmp.Or(r.Get("partition"), tenancy.DefaultName), cmp.Or(r.Get("ns"), tenancy.DefaultName), name)
+	p.Dashboard = r.DashboardLink(r.Partition(), r.Namespace(), name)
+	if p.Hidden = meta.ResultsFilteredByACLs; len(instances) == 0 && !p.Hidden {
+		p.Unknown = UnknownService(r, r.PageService(name))
+	}
 	said := func(err error) {
 		if frame.StatusOf(err) == http.StatusForbidden {
 			r.NeedRules(r.ScopeOf(""), serviceRules(name))
@@ -144,42 +150,43 @@ func showService(r *frame.Request) (any, error) {
 		p.Chain = describeChain(r, chain.Chain)
 	}
 	p.Traffic, err = traffic.ReadHistory(r, name)
-	p.Traffic.AddCurrent(p.Details.Traffic)
+	p.Traffic.AddCurrent(p.Details.Total.Traffic)
 	said(err)
 	p.Past, err = ReadChanges(r, name, r.Once())
+	p.LacksNodes = p.Hidden && err == nil // that read needs service:read
 	said(err)
 	return p, nil
 }
 
-// readCalls reads the figures and requests of the service and of its instances, in parallel, since each read waits for other agents.
+// readCalls reads the figures and the problems of the service in parallel, since each read waits for other agents.
 func (p *servicePage) readCalls() (err error) {
-	// Without a scope in the address, that of the token applies, as for the other reads.
-	service := configentry.Service{Name: p.Name}
 	var reads sync.WaitGroup
-	reads.Go(func() { p.Details, err = readDetails(p.r, p.Name) })
-	reads.Go(func() { p.Requests = traffic.ReadRequests(p.r, service) })
 	reads.Go(func() { p.overview, _ = traffic.ReadProblems(p.r) }) // Without a leader, the page has only the findings about calls.
 	reads.Go(func() { p.Silence, _ = readSilence(p.r, p.Name) })
-	all, figuresErr := traffic.ReadFigures(p.r)
+	p.Details, err = readDetails(p.r, p.r.PageService(p.Name))
 	reads.Wait()
-	p.Figures = all[p.key()]
-	return cmp.Or(err, figuresErr)
+	p.Requests = p.Details.Requests
+	if total := &p.Details.Total; total.Seconds > 0 {
+		p.Figures = traffic.FiguresOf(total.Traffic).Rated(total.Health)
+	}
+	return err
 }
 
-func (p servicePage) key() configentry.Service {
-	return traffic.Key(p.r.Get("partition"), p.r.Get("ns"), p.Name)
+func (p servicePage) key() configentry.Service { return p.r.PageService(p.Name).Folded() }
+
+// Mark returns "alarm", "silenced" or "".
+func (p servicePage) Mark() string {
+	return Silenced{p.key(): p.Silence != nil}.Mark(p.key(), p.Findings())
 }
 
 // Findings returns the problems of this service, without those of the services that it calls.
 func (p servicePage) Findings() traffic.Findings {
-	return p.overview.Complete(p.Details.Problems.About(p.key()), p.key())
+	return p.overview.Complete(p.r, p.Details.Problems.About(p.key()), p.key())
 }
 
 // AllFindings returns one finding for each problem of this service, or of the calls that it makes.
 func (p servicePage) AllFindings() traffic.Findings {
-	all := p.overview.Complete(p.Details.Problems, p.key())
-	all.AddPeriods(p.r)
-	return all.Folded()
+	return p.overview.Complete(p.r, p.Details.Problems, p.key()).Folded()
 }
 
 // serviceRules returns ACL rules that suffice for the pages of a service and its instances.

@@ -58,7 +58,7 @@ func (p servicePage) CountedErrors() []errorCount {
 	if len(p.Requests.StatusesNotes) == 0 {
 		return nil
 	}
-	t := &p.Details.Traffic
+	t := &p.Details.Total.Traffic
 	all := errorsOf(t)
 	for _, c := range t.Codes.ClientErrors() {
 		all = append(all, errorCount{Name: c.Name, Count: uint64(c.Count), Calls: max(t.Requests, uint64(c.Count))})

@@ -6,10 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -93,11 +91,8 @@ func (p servicePage) pairRows(pairs []pairFigures) (rows []pairRow) {
 	for i := range pairs {
 		pair, s := &pairs[i], pairs[i].Service
 		line := pairRow{
-			Name:    intention.Origin{Peer: s.Peer}.Label(p.r.ShortName(frame.Service(s.Partition, s.Namespace, s.Name))),
+			Name: p.r.ShortName(s), Link: p.r.ServiceLink("service", s),
 			Figures: traffic.FiguresOf(pair.Traffic).Rated(pair.Health), Errors: errorsOf(&pair.Traffic),
-		}
-		if s.Peer == "" {
-			line.Link = p.r.Link("service", "name", s.Name, "ns", s.Namespace, "partition", s.Partition)
 		}
 		rows = append(rows, line)
 	}

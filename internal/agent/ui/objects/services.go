@@ -17,8 +17,10 @@ type serviceList struct {
 	*list[*ServiceSummary]
 	Health, Tag, Sort string // filters and order; "" is any, and by health
 	AllNamespaces     bool
-	Tags              []string // for the filter
-	Hidden            bool     // the token may not read all
+	Tags              []string          // for the filter
+	Hidden            bool              // the token may not read all
+	LacksNodes        bool              // it may read services, but none of their instances
+	Elsewhere         []frame.NamedLink // what the search finds outside the list
 }
 
 // Statuses returns the options for the filter by health.
@@ -41,6 +43,7 @@ func showServices(r *frame.Request) (any, error) {
 	if l.Hidden {
 		r.NeedRules(r.ScopeOf(namespace), ReadRules)
 	}
+	l.LacksNodes = l.Hidden && len(all) == 0 && LacksNodes(r, namespace)
 	addCalls(r, all)
 	tags := map[string]bool{}
 	all = slices.DeleteFunc(all, func(s *ServiceSummary) bool {
@@ -55,9 +58,16 @@ func showServices(r *frame.Request) (any, error) {
 	if l.Sort == "" {
 		slices.SortStableFunc(all, func(a, b *ServiceSummary) int { return cmp.Compare(a.rank(), b.rank()) })
 	}
-	l.list = paginate(r, all, func(s *ServiceSummary) string {
-		return strings.Join(append([]string{s.Name, s.Namespace, s.Kind}, s.Tags...), " ")
-	}, "health", l.Health, "tag", l.Tag, "sort", l.Sort, "all", r.Get("all"))
+	find := strings.TrimSpace(r.Get("find"))
+	l.list = paginate(r, all, func(s *ServiceSummary) string { return s.searchText(find) + " " + s.Namespace },
+		"health", l.Health, "tag", l.Tag, "sort", l.Sort, "all", r.Get("all"))
+	if find != "" && l.Found == 0 && l.Health+l.Tag == "" {
+		found, err := FindServices(r, find)
+		for _, s := range found[:min(len(found), maxResults)] {
+			l.Elsewhere = append(l.Elsewhere, frame.NamedLink{Name: r.ShortName(s), Link: r.ServiceLink("service", s)})
+		}
+		return l, err
+	}
 	return l, nil
 }
 
@@ -67,13 +77,16 @@ func addCalls(r *frame.Request, all []*ServiceSummary) {
 	var findings traffic.Findings
 	var problems traffic.Problems
 	reads.Go(func() { problems, findings = traffic.ReadAll(r) })
-	figures, _ := traffic.ReadFigures(r)
+	sums, _ := traffic.ReadSums(r)
 	modes, _ := traffic.ReadModes(r, r.Once())
+	silenced := ReadSilenced(r)
 	reads.Wait()
-	AddFindings(all, findings, problems)
+	AddFindings(r, all, findings, problems)
+	findings.CatchUpServices(sums.Services)
+	figures := sums.Figures()
 	for _, s := range all {
-		key := traffic.Key(s.Partition, s.Namespace, s.Name)
-		s.Figures, s.Audit = figures[key], modes.Audits(key)
+		key := s.Service().Folded()
+		s.Figures, s.Audit, s.Mark = figures[key], modes.Audits(key), silenced.Mark(key, s.Findings)
 		if s.IsCallable() {
 			s.Figures.Success = cmp.Or(s.Figures.Success, string(callstats.NotMeasured))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -22,6 +23,12 @@ type ServiceSummary struct {
 	Figures  traffic.Figures  `json:"-"`
 	Findings traffic.Findings `json:"-"`
 	Audit    bool             `json:"-"`
+	Mark     string           `json:"-"` // see Silenced.Mark
+}
+
+// Service returns the name with its partition and namespace.
+func (s *ServiceSummary) Service() configentry.Service {
+	return frame.Service(s.Partition, s.Namespace, s.Name)
 }
 
 // Statuses of instances, the worst first.
@@ -64,10 +71,10 @@ func SumHealth(all []*ServiceSummary) (instances, services Health) {
 }
 
 // AddFindings adds to each service the findings about it.
-func AddFindings(all []*ServiceSummary, calls traffic.Findings, problems traffic.Problems) {
+func AddFindings(r *frame.Request, all []*ServiceSummary, calls traffic.Findings, problems traffic.Problems) {
 	for _, s := range all {
-		key := traffic.Key(s.Partition, s.Namespace, s.Name)
-		s.Findings = problems.Complete(calls.About(key), key)
+		key := s.Service().Folded()
+		s.Findings = problems.Complete(r, calls.About(key), key)
 	}
 }
 
@@ -89,4 +96,14 @@ func ReadServices(r *frame.Request, namespace string, q *api.QueryOptions) (all 
 		return nil, false, err
 	}
 	return all, !meta.ResultsFilteredByACLs, nil
+}
+
+// LacksNodes reports whether the token may read a service of a namespace, or of any ("*"), although ReadServices has returned none.
+// Their instances need node:read too.
+func LacksNodes(r *frame.Request, namespace string) bool {
+	q := r.Once()
+	q.Namespace = cmp.Or(namespace, tenancy.DefaultName)
+	var found struct{ Services []configentry.Service }
+	_, err := r.Client.Raw().Query("/v1/connect/map", &found, q)
+	return err == nil && len(found.Services) > 0
 }

@@ -33,7 +33,7 @@ func UnknownService(r *frame.Request, s configentry.Service) *frame.Unknown {
 	wanted := s.Name[strings.LastIndexByte(s.Name, '/')+1:] // a name with its namespace was taken literally
 	all := slices.SortedFunc(maps.Keys(known), configentry.Service.Compare)
 	for _, near := range frame.NearNames(wanted, all, func(s configentry.Service) string { return s.Name }) {
-		u.Near = append(u.Near, frame.NearName{Name: r.ShortName(near), Link: r.ServiceLink(page, near)})
+		u.Near = append(u.Near, frame.NamedLink{Name: r.ShortName(near), Link: r.ServiceLink(page, near)})
 	}
 	return u
 }

@@ -39,7 +39,7 @@ func upstreams(r *frame.Request, proxies []*api.ServiceEntry, findings traffic.F
 			case findings.Between(source, traffic.Key(partition, namespace, u.DestinationName)).Has(callstats.NoService):
 				row.Missing = true
 			case u.DestinationType != api.UpstreamDestTypePreparedQuery:
-				row.Link = r.Link("service", "name", u.DestinationName, "ns", namespace, "partition", partition)
+				row.Link = r.ServiceLink("service", frame.Service(partition, namespace, u.DestinationName))
 			}
 			all = append(all, row)
 		}

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -28,6 +30,7 @@ type callPage struct {
 	Changes  []change
 	Findings traffic.Findings
 	Requests *traffic.Requests // to the destination; nil for a wildcard or a peer's service
+	Unknown  []*frame.Unknown  // the source and the destination, or nil
 	explanation
 
 	HasServicesFile bool
@@ -155,18 +158,26 @@ func showCall(r *frame.Request) (_ any, err error) {
 			found.explanation = explained
 			found.markUnmeasured()
 			found.HasServicesFile = destination.Peer == "" && hasServicesFile(r, destination.Partition)
-			findings, _ := traffic.ReadFindings(r) // the page works without them
+			var findings traffic.Findings
+			minute := &c.Traffic
+			if destination.Name != tenancy.Wildcard && destination.Peer == "" {
+				var current *callstats.Traffic
+				found.Requests, findings, current = objects.ReadCallsTo(r, source, destination)
+				minute = cmp.Or(current, minute)
+			} else {
+				findings, _ = traffic.ReadFindings(r) // the page works without them
+			}
 			if found.Findings = findings.Between(source, destination); found.NoService() && c.Intention == "" {
 				found.Changes = nil
 			}
-			if destination.Name != tenancy.Wildcard && destination.Peer == "" {
-				found.Requests = traffic.ReadRequests(r, destination)
+			if c.Last.IsZero() {
+				found.Unknown = []*frame.Unknown{objects.UnknownService(r, source), objects.UnknownService(r, destination)}
 			}
 			if !c.Last.IsZero() {
 				found.Ago = r.Ago(c.Last)
 			}
 			if !found.AnySource() {
-				found.Minute = describeTraffic(&c.Traffic, !c.Last.IsZero()).Traffic
+				found.Minute = describeTraffic(minute, !c.Last.IsZero()).Traffic
 			}
 			return found, nil
 		}

@@ -12,7 +12,7 @@ import (
 
 // readFault returns the fault of the demo's service, "" outside lictor dev.
 func readFault(r *frame.Request) string {
-	if r.Get("partition") != demo.Partition {
+	if r.Partition() != demo.Partition {
 		return ""
 	}
 	q := r.Once()

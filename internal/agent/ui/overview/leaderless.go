@@ -35,15 +35,13 @@ func (s *servers) readQuorum(r *frame.Request) error {
 // addStaleProblems adds the problems that are known without a leader.
 func (p *startPage) addStaleProblems(r *frame.Request, findings traffic.Findings) {
 	if i := p.Servers.problem; i != nil {
-		i.id = "servers-0"
+		i.id, i.r = "servers-0", r
 		p.Problems = append(p.Problems, &problems{Kind: "servers", Title: "Servers", Count: 1, Items: []*findingView{i}})
 	}
 	findings = findings.Folded()
 	calls := &problems{Kind: "calls", Title: "Calls between services", Count: len(findings)}
 	for n, f := range findings {
-		s := f.Subject()
-		link := r.Link("service", "name", s.Name, "ns", s.Namespace)
-		calls.Items = append(calls.Items, &findingView{Finding: f.Finding, id: "calls-" + strconv.Itoa(n), link: link})
+		calls.Items = append(calls.Items, &findingView{Finding: f.Finding, id: "calls-" + strconv.Itoa(n), link: f.Link(), r: r})
 	}
 	if calls.Count > 0 {
 		p.Problems = append(p.Problems, calls)

@@ -59,13 +59,16 @@ type callEnd struct {
 	Service configentry.Service
 }
 
+// mapService is a service with its instances.
+type mapService struct {
+	configentry.Service
+	catalog.InstanceCounts
+	Audit bool
+}
+
 // serviceMap is the response of /v1/connect/map.
 type serviceMap struct {
-	Services []struct {
-		configentry.Service
-		catalog.InstanceCounts
-		Audit bool
-	}
+	Services  []mapService
 	Calls     []*call
 	CallNames []configentry.Service
 	Groups    []struct {
@@ -96,8 +99,11 @@ type box struct {
 	Link  string
 	Group bool
 	Audit bool
+	Mark  string // see objects.Silenced.Mark
 	// Status is the worst status of the instances, "" if it is unknown. Health describes it.
 	Status, Health string
+
+	service configentry.Service // zero unless the box is one service
 }
 
 func (b *box) setHealth(h catalog.InstanceCounts) {
@@ -172,32 +178,39 @@ type mapPage struct {
 	Found          []*box // services with the search text in their name
 	FoundAll       int    // number of services found without the limit
 
-	Causes     []cause // findings about the services on the map
-	Unmeasured []*box  // services whose load balancer's calls are not measured
+	ServiceLink string         // to the page of the selected service, "" if it has none
+	Unknown     *frame.Unknown // nothing is known of the selected service
+
+	Causes     traffic.Findings // about the services on the map
+	Unmeasured []*box           // services whose load balancer's calls are not measured
 
 	boxes    map[string]*box
 	findings traffic.Findings
 }
 
-// cause is a finding with the page of its service.
-type cause struct {
-	*traffic.Finding
-	Link string
+// selectedService returns the service whose neighbours the map shows.
+func selectedService(r *frame.Request) (s configentry.Service, isSelected bool) {
+	if s, ok := frame.ParseFullName(r.Get("service")); ok {
+		return s, true
+	}
+	return r.ParseService(r.Get("service")), r.Get("service") != ""
 }
 
 func showMap(r *frame.Request) (any, error) {
 	query := url.Values{"most": {strconv.Itoa(maxServices)}, "major": {""}}
-	for _, name := range []string{"service", "group"} {
-		if value := r.Get(name); value != "" {
-			query.Set(name, value)
-		}
+	if group := r.Get("group"); group != "" {
+		query.Set("group", group)
 	}
 	options := r.Follow()
 	options.WaitTime = min(options.WaitTime, mapRefresh)
-	namespace := r.Get("ns")
-	if r.Get("all") != "" {
+	selected, isSelected := selectedService(r)
+	namespace := r.Namespace()
+	if r.Get("all") != "" || isSelected { // neighbours can be in any namespace
 		namespace = tenancy.Wildcard
 		options.Namespace = namespace
+	}
+	if isSelected {
+		query.Set("service", frame.FullName(selected))
 	}
 	var found serviceMap
 	if _, err := r.Client.Raw().Query("/v1/connect/map", &found, frame.WithQuery(options, query)); err != nil {
@@ -206,15 +219,15 @@ func showMap(r *frame.Request) (any, error) {
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
 	var problems traffic.Problems
 	problems, m.findings = traffic.ReadAll(r)
-	m.findings.AddPeriods(r)
+	m.findings.CatchUp(found.shownCalls())
 	if r.Get("removed") == "" {
 		m.Removed = m.dropRemoved(r, &found)
 	}
-	if name := r.Get("service"); name != "" {
-		m.Service = name
-		if s, ok := frame.ParseFullName(name); ok {
-			m.Service = r.ShortName(s)
-			m.service(r, s)
+	if isSelected {
+		m.Service, m.ServiceLink = r.ShortName(selected), r.ServiceLink("service", selected)
+		m.service(r, selected)
+		if !slices.ContainsFunc(found.Services, func(s mapService) bool { return serviceID(s.Service) == serviceID(selected) }) {
+			m.Unknown = objects.UnknownService(r, selected)
 		}
 	} else {
 		for i := range found.Services {
@@ -229,57 +242,75 @@ func showMap(r *frame.Request) (any, error) {
 		}
 	}
 	m.fill(r, &found)
-	for _, name := range found.CallNames {
-		if b := m.boxes[serviceID(name)]; b != nil {
-			b.Health = "people" // the health of a service with that name replaces it
-		}
-	}
-	for i := range found.Services {
-		if b := m.boxes[serviceID(found.Services[i].Service)]; b != nil {
-			b.setHealth(found.Services[i].InstanceCounts)
-			b.Audit = found.Services[i].Audit
-			b.addFindings(problems.Complete(m.findings.About(found.Services[i].Service), found.Services[i].Service))
-		}
-	}
-	var onMap traffic.Findings
+	m.addHealth(r, &found, namespace, problems)
 	for _, f := range m.findings {
-		if b := m.boxes[serviceID(f.Service)]; b != nil && f.Cause == string(callstats.NoService) {
-			b.Status, b.Health = "critical", "no such service"
-		}
 		if s := f.Subject(); m.boxes[serviceID(s)] != nil || m.Grouped && m.Group == "" {
-			onMap = append(onMap, f)
+			m.Causes = append(m.Causes, f)
 		}
 	}
-	for _, f := range onMap.Folded() {
-		m.Causes = append(m.Causes, cause{f, r.Link("service", "name", f.Subject().Name, "ns", f.Subject().Namespace)})
-	}
+	m.Causes = m.Causes.Folded()
 	m.Boxes = slices.SortedFunc(maps.Values(m.boxes), func(a, b *box) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	if len(m.Boxes) == 0 {
 		if _, complete, err := objects.ReadServices(r, namespace, r.Once()); err == nil && !complete {
 			r.NeedRules(r.ScopeOf(namespace), objects.ReadRules)
 		}
 	}
-	return m, m.search(r, namespace)
+	return m, m.search(r)
 }
 
-// search finds services by name, also in groups that are not open.
-func (m *mapPage) search(r *frame.Request, namespace string) error {
+// addHealth adds the status to the boxes of services. The response has the instances of one namespace, or of all ("*").
+func (m *mapPage) addHealth(r *frame.Request, found *serviceMap, namespace string, problems traffic.Problems) {
+	for _, b := range m.boxes {
+		if s := b.service; s.Peer == "" && s.Partition == r.Partition() && (s.Namespace == namespace || namespace == tenancy.Wildcard) {
+			b.Health = "no instances"
+		}
+	}
+	for _, name := range found.CallNames {
+		if b := m.boxes[serviceID(name)]; b != nil {
+			b.Health = "people" // the health of a service with that name replaces it
+		}
+	}
+	for _, s := range found.Services {
+		if b := m.boxes[serviceID(s.Service)]; b != nil {
+			b.setHealth(s.InstanceCounts)
+			b.Audit = s.Audit
+		}
+	}
+	silenced := objects.ReadSilenced(r)
+	for _, b := range m.boxes {
+		if b.service.Name != "" {
+			findings := problems.Complete(r, m.findings.About(b.service), b.service)
+			b.addFindings(findings)
+			b.Mark = silenced.Mark(b.service, findings)
+		}
+	}
+	for _, f := range m.findings {
+		if b := m.boxes[serviceID(f.Service)]; b != nil && f.Cause == string(callstats.NoService) {
+			b.Status, b.Health = "critical", "no such service"
+		}
+	}
+}
+
+// shownCalls returns the traffic of the lines between services.
+func (found *serviceMap) shownCalls() []traffic.Calls {
+	shown := make([]traffic.Calls, len(found.Calls))
+	for i, c := range found.Calls {
+		shown[i] = traffic.Calls{Pair: c.Pair, Traffic: &c.Traffic, Health: &c.Health}
+	}
+	return shown
+}
+
+// search finds services, also in other namespaces and in groups that are not open.
+func (m *mapPage) search(r *frame.Request) error {
 	if m.Find == "" {
 		return nil
 	}
-	services, _, err := objects.ReadServices(r, namespace, r.Once())
-	if err != nil {
-		return err
+	services, err := objects.FindServices(r, m.Find)
+	m.FoundAll = len(services)
+	for _, s := range services[:min(len(services), maxFound)] {
+		m.Found = append(m.Found, serviceBox(r, s))
 	}
-	for _, s := range services {
-		if !strings.Contains(strings.ToLower(s.Name), strings.ToLower(m.Find)) {
-			continue
-		}
-		if m.FoundAll++; m.FoundAll <= maxFound {
-			m.Found = append(m.Found, serviceBox(r, configentry.Service{Name: s.Name, Scope: tenancy.Scope{Partition: s.Partition, Namespace: s.Namespace}}))
-		}
-	}
-	return nil
+	return err
 }
 
 // fill creates the rows: denied calls first, then by the number of calls.
@@ -347,7 +378,11 @@ func serviceBox(r *frame.Request, s configentry.Service) *box {
 	if s.Name == tenancy.Wildcard {
 		return &box{ID: serviceID(s), Name: intention.Origin{Peer: s.Peer}.Label("any service"), Link: mapLink(r)}
 	}
-	return &box{ID: serviceID(s), Name: r.ShortName(s), Link: mapLink(r, "service", frame.FullName(s))}
+	pairs := []any{"service", frame.FullName(s)}
+	if s.Peer == "" && s.Partition != r.Partition() { // only the map of its own partition has its health and problems
+		pairs = append(pairs, "partition", s.Partition, "ns", s.Namespace)
+	}
+	return &box{ID: serviceID(s), Name: r.ShortName(s), Link: mapLink(r, pairs...), service: s}
 }
 
 func (s *callSums) state() string {
@@ -395,6 +430,8 @@ func (c *call) describe() string {
 		return fmt.Sprintf("%d allowed and %d denied in the last hour", c.Allowed, c.Denied)
 	case c.Denied > 0:
 		return fmt.Sprintf("%d denied in the last hour", c.Denied)
+	case c.Allowed > 0 && c.Allowed < c.Traffic.Requests: // the called proxy decides once for each connection
+		return plural.Count(c.Allowed, "connection") + " in the last hour"
 	case c.Allowed > 0:
 		return fmt.Sprintf("%d in the last hour", c.Allowed)
 	}

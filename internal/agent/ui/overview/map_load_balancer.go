@@ -26,7 +26,7 @@ func (m *mapPage) addLoadBalancers(r *frame.Request, all []mapLoadBalancer) {
 	for i := range all {
 		c := &all[i]
 		to := m.end(r, callEnd{Group: c.Group, Service: c.Service})
-		page := r.Link("service", "name", c.Service.Name, "ns", c.Service.Namespace, "partition", c.Service.Partition)
+		page := r.ServiceLink("service", c.Service)
 		if c.NotMeasured != "" {
 			m.Unmeasured = append(m.Unmeasured, &box{Name: r.ShortName(c.Service), Link: page})
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
-	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -32,7 +31,7 @@ func (m *mapPage) dropRemoved(r *frame.Request, found *serviceMap) int {
 			present[serviceID(c.Source)], present[serviceID(c.Destination)] = true, true
 		}
 	}
-	if selected, ok := frame.ParseFullName(r.Get("service")); ok {
+	if selected, ok := selectedService(r); ok {
 		present[serviceID(selected)] = true
 	}
 	partition := r.Partition()
@@ -51,7 +50,7 @@ func (m *mapPage) dropRemoved(r *frame.Request, found *serviceMap) int {
 		return 0
 	}
 	for _, s := range services {
-		delete(removed, serviceID(traffic.Key(s.Partition, s.Namespace, s.Name)))
+		delete(removed, serviceID(s.Service()))
 	}
 	found.Calls = slices.DeleteFunc(found.Calls, func(c *call) bool {
 		return removed[serviceID(c.Source)] || removed[serviceID(c.Destination)]

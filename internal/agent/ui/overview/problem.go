@@ -4,20 +4,18 @@ import (
 	"cmp"
 	"html/template"
 	"net/url"
-	"time"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/lasting"
-	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // findingView adds to a finding what the template needs.
 type findingView struct {
 	finding.Finding
 	link, id string
-	now      time.Time
+	r        *frame.Request
 }
 
 // ID returns the ID of the HTML element with the command.
@@ -25,6 +23,9 @@ func (f *findingView) ID() string { return f.id }
 
 // Link returns the address of the page with details, "" for none.
 func (f *findingView) Link() string { return f.link }
+
+// CodeLink returns the address of the description of its code.
+func (f *findingView) CodeLink() string { return f.r.Link("finding", "code", string(f.Code)) }
 
 // Text returns the headline, or the details of a finding without one.
 func (f *findingView) Text() template.HTML { return frame.EscapeText(cmp.Or(f.Headline, f.What)) }
@@ -38,7 +39,7 @@ func (f *findingView) Details() template.HTML {
 }
 
 // Period returns since when the problem exists, or how long it lasted; "" if that is unknown.
-func (f *findingView) Period() string { return frame.FormatPeriod(&f.Finding, f.now) }
+func (f *findingView) Period() string { return frame.FormatPeriod(&f.Finding, f.r.Now()) }
 
 // LastTime returns the time of the last refused login, "" for other problems.
 func (f *findingView) LastTime() string {
@@ -81,15 +82,17 @@ func (c *problems) compare(other *problems) int {
 func linkTo(r *frame.Request, i *findingView) string {
 	in := []any{"ns", i.Namespace, "partition", i.Partition}
 	if i.Cause == string(callstats.NoService) && i.Source.Name != "" { // the called service has no page
-		return r.Link("service", "name", i.Source.Name, "ns", i.Source.Namespace, "partition", i.Source.Partition)
+		return r.ServiceLink("service", i.Source)
 	}
 	if len(i.TasksOf) > 0 {
-		return r.Link("service", "name", i.TasksOf[0].Name, "ns", i.TasksOf[0].Namespace, "partition", i.TasksOf[0].Partition)
+		return r.ServiceLink("service", i.TasksOf[0])
 	}
 	switch i.About {
 	case finding.AboutLogin:
 		return r.Link("refused", append(in, "id", i.Name)...)
-	case finding.AboutService, finding.AboutNode, finding.AboutPeering:
+	case finding.AboutService:
+		return r.ServiceLink("service", i.Service())
+	case finding.AboutNode, finding.AboutPeering:
 		return r.Link(i.About, append(in, "name", i.Name)...)
 	}
 	return ""
@@ -111,7 +114,7 @@ func findOthers(r *frame.Request) (found []otherPartition) {
 		return nil
 	}
 	for _, p := range all[:min(maxPartitions, len(all))] {
-		if p.Name == cmp.Or(r.Get("partition"), tenancy.DefaultName) {
+		if p.Name == r.Partition() {
 			continue
 		}
 		var concerns []*problems
@@ -119,7 +122,7 @@ func findOthers(r *frame.Request) (found []otherPartition) {
 		if _, err := r.Client.Raw().Query("/v1/operator/attention", &concerns, q); err != nil {
 			continue
 		}
-		one := otherPartition{Name: p.Name, Link: r.Link("", "partition", p.Name, "ns", "")}
+		one := otherPartition{Name: p.Name, Link: r.Link("", "partition", p.Name)}
 		for _, c := range concerns {
 			if !c.Cluster {
 				one.Count += c.Count

@@ -1,7 +1,9 @@
 package overview
 
 import (
+	"cmp"
 	"net/url"
+	"slices"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
@@ -13,7 +15,6 @@ type requests struct {
 	callstats.Traffic
 	Denied     uint64
 	Unmeasured int
-	Failing    []failing
 	Hidden     bool
 	Silent     []string
 	Services   []callstats.ServiceTraffic
@@ -21,9 +22,29 @@ type requests struct {
 }
 
 // failing is a service with errors.
-type failing struct {
-	Name, Namespace, Partition string
-	Errors, Calls              uint64
+type failing struct{ *callstats.ServiceTraffic }
+
+// maxFailing is the maximum number of listed services with errors.
+const maxFailing = 5
+
+// Failing returns the services with the most errors.
+func (q *requests) Failing() (all []failing) {
+	for i := range q.Services {
+		if q.Services[i].Errors > 0 {
+			all = append(all, failing{&q.Services[i]})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b failing) int { return cmp.Compare(b.Errors, a.Errors) })
+	return all[:min(len(all), maxFailing)]
+}
+
+// catchUp makes the figures agree with the findings on the page.
+func (q *requests) catchUp(findings traffic.Findings) {
+	findings.CatchUpServices(q.Services)
+	q.Errors = 0
+	for i := range q.Services {
+		q.Errors += q.Services[i].Errors
+	}
 }
 
 func (q *requests) read(r *frame.Request) error {
@@ -59,4 +80,4 @@ func (q *requests) Latency() string {
 }
 
 // ErrorRate returns the percentage of errors.
-func (f failing) ErrorRate() string { return traffic.FormatErrors(f.Errors, f.Calls) }
+func (f failing) ErrorRate() string { return traffic.FormatErrors(f.Errors, f.Requests+f.Connections) }

@@ -17,6 +17,7 @@ import (
 type reviewPage struct {
 	observation
 	Name       string
+	Unknown    *frame.Unknown
 	Audit      bool
 	Suggested  []observed.Call
 	OthersOpen bool // a caller without an intention is allowed
@@ -41,6 +42,9 @@ func showReview(r *frame.Request) (any, error) {
 	r.Title = "Callers of " + p.Name
 	if err := p.read(r, frame.FullName(service)); err != nil {
 		return nil, err
+	}
+	if len(p.Calls) == 0 {
+		p.Unknown = objects.UnknownService(r, service)
 	}
 	p.Audit, p.Suggested = p.modes.Audits(service), p.added()
 	p.OthersOpen, err = objects.AllowsOthers(r, p.Name)

@@ -24,12 +24,20 @@ const (
 // problemRow is a problem of any kind on the overview.
 type problemRow struct {
 	*findingView
-	Kind   string // its heading
-	Failed uint64 // calls in the last minute, at its service or at the one of its effects with the most
-	Path   *requesttable.FailingRequest
-	Open   bool
+	Kind string // its heading
+	Path *requesttable.FailingRequest
+	Open bool
 
+	size    uint64              // failed calls in the last minute, at its service or at the one of its effects with the most
 	service configentry.Service // that has these calls
+}
+
+// FailedCalls returns the number of failed calls to show. If the details of the row have one, it is the same.
+func (row *problemRow) FailedCalls() uint64 { return cmp.Or(row.Failed, row.size) }
+
+// HasFigure reports whether a row has the number of a service's failed calls.
+func (p *startPage) HasFigure(s configentry.Service) bool {
+	return slices.ContainsFunc(p.rows, func(row *problemRow) bool { return row.Failed > 0 && row.Service().Folded() == s.Folded() })
 }
 
 // newRows returns a row for each problem: alarms first, then errors before warnings, and then by size. Equal ones keep their order.
@@ -42,16 +50,18 @@ func newRows(kinds []*problems, calls []callstats.ServiceTraffic) (rows []*probl
 		for _, item := range kind.Items {
 			row := &problemRow{findingView: item, Kind: kind.Title}
 			for _, service := range calledServices(&item.Finding) {
-				if n := failed[service.Folded()]; row.service.Name == "" || n > row.Failed {
+				if n := failed[service.Folded()]; row.service.Name == "" || n > row.size {
 					row.service = service
-					row.Failed = n
+					row.size = n
 				}
 			}
 			rows = append(rows, row)
 		}
 	}
 
-	slices.SortStableFunc(rows, func(a, b *problemRow) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(b.Failed, a.Failed)) })
+	slices.SortStableFunc(rows, func(a, b *problemRow) int {
+		return cmp.Or(a.rank()-b.rank(), cmp.Compare(b.FailedCalls(), a.FailedCalls()))
+	})
 	for _, row := range rows {
 		row.Open = len(rows) <= openRows
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -121,6 +122,7 @@ type services struct {
 	Instances, Services objects.Health            // services count by their worst instance or finding
 	Down                []*objects.ServiceSummary // services without a healthy instance
 	Complete            bool                      // the token may read all
+	LacksNodes          bool                      // it may read services, but none of their instances
 	Missing             string
 
 	all []*objects.ServiceSummary
@@ -142,6 +144,7 @@ func (s *services) read(r *frame.Request, q *api.QueryOptions) error {
 		return err
 	}
 	s.all, s.Complete = all, complete
+	s.LacksNodes = !complete && len(all) == 0 && objects.LacksNodes(r, "*")
 	for _, one := range all {
 		if one.Failing() {
 			s.Down = append(s.Down, one)
@@ -211,11 +214,6 @@ func (e *expirations) read(r *frame.Request) error {
 }
 
 func showStart(r *frame.Request) (any, error) {
-	if name := r.Get("partition"); name != "" { // a partition that does not exist would have no problems
-		if found, _, err := r.Client.Partitions().Read(r.Context(), name, nil); err == nil && found == nil {
-			return nil, frame.NotFound("partition", name)
-		}
-	}
 	var ignored startPage
 	if err := r.FollowAny(
 		frame.FollowPart(func(q *api.QueryOptions) error { return ignored.readProblems(r, q) }),
@@ -260,7 +258,8 @@ func showStart(r *frame.Request) (any, error) {
 			return nil, err
 		}
 	}
-	objects.AddFindings(p.Services.all, findings, p.allProblems())
+	objects.AddFindings(r, p.Services.all, findings, p.allProblems())
+	p.Requests.catchUp(p.callFindings(findings))
 	p.Services.Instances, p.Services.Services = objects.SumHealth(p.Services.all)
 	p.Measured = measure(p.Services.all, p.Requests.Services)
 	if len(p.Requests.Silent) == 0 {
@@ -314,6 +313,17 @@ func (p *startPage) allProblems() (all traffic.Problems) {
 	return all
 }
 
+// callFindings returns the findings about calls with the figures that the rows have, which are from another read.
+func (p *startPage) callFindings(read traffic.Findings) (all traffic.Findings) {
+	if p.NoProblems != "" {
+		return read
+	}
+	for _, problem := range finding.CallProblems(p.allProblems()) {
+		all = append(all, &traffic.Finding{CallProblem: problem})
+	}
+	return all
+}
+
 func (p *startPage) addUnknown(c *problems) {
 	if c.Unknown == "" {
 		return
@@ -339,7 +349,10 @@ func (p *startPage) readProblems(r *frame.Request, q *api.QueryOptions) error {
 	}
 	for _, c := range all {
 		for n, i := range c.Items {
-			i.link, i.id, i.now = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n), r.Now()
+			i.link, i.id = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n)
+		}
+		for _, i := range slices.Concat(c.Items, c.Advice, c.Resolved) {
+			i.r = r
 		}
 		for _, i := range c.Advice {
 			i.link = linkTo(r, i)

@@ -32,7 +32,7 @@ func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 	case t.Seconds == 0:
 		return trafficText{}
 	case total+t.Waiting == 0:
-		return trafficText{Traffic: "no calls in the last minute", Failing: lineClasses[callstats.NotMeasured]}
+		return trafficText{Traffic: "no requests or new connections in the last minute", Failing: lineClasses[callstats.NotMeasured]}
 	}
 	text := trafficText{Rate: float64(total) / t.Seconds, Failing: lineClasses[judge.Health(t)], succeeded: judge.Succeeded(t) > 0}
 	var parts []string

@@ -14,7 +14,6 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // LoadBalancerName is the name of the load balancer as a caller. Pages never link it like a service, which may have the same name.
@@ -109,14 +108,7 @@ func FiguresOf(t callstats.Traffic) (f Figures) {
 
 // Key returns a service in the form for comparisons.
 func Key(partition, namespace, name string) configentry.Service {
-	scope := tenancy.Default
-	if partition != "" {
-		scope.Partition = tenancy.Fold(partition)
-	}
-	if namespace != "" {
-		scope.Namespace = tenancy.Fold(namespace)
-	}
-	return configentry.Service{Name: tenancy.Fold(name), Scope: scope}
+	return frame.Service(partition, namespace, name).Folded()
 }
 
 // KeyOf is Key for a service that may be of a peer.
@@ -126,13 +118,20 @@ func KeyOf(s configentry.Service) configentry.Service {
 	return key
 }
 
-// ReadFigures returns the figures of the last minute for each called service of the page's partition, by Key.
-func ReadFigures(r *frame.Request) (map[configentry.Service]Figures, error) {
-	var sum struct {
-		Services      []callstats.ServiceTraffic
-		LoadBalancers []loadbalancer.Calls
-	}
-	_, err := r.Client.Raw().Query("/v1/connect/traffic", &sum, frame.WithQuery(r.Once(), url.Values{"services": {""}}))
+// Sums has the traffic of the last minute for each called service of a partition.
+type Sums struct {
+	Services      []callstats.ServiceTraffic
+	LoadBalancers []loadbalancer.Calls
+}
+
+// ReadSums returns those of the page's partition.
+func ReadSums(r *frame.Request) (sum Sums, err error) {
+	_, err = r.Client.Raw().Query("/v1/connect/traffic", &sum, frame.WithQuery(r.Once(), url.Values{"services": {""}}))
+	return sum, err
+}
+
+// Figures returns the figures of each service, by Key.
+func (sum Sums) Figures() map[configentry.Service]Figures {
 	all := map[configentry.Service]Figures{}
 	for _, s := range sum.Services {
 		all[KeyOf(s.Service)] = FiguresOf(s.Traffic).Rated(s.Health)
@@ -143,5 +142,5 @@ func ReadFigures(r *frame.Request) (map[configentry.Service]Figures, error) {
 		f.UnmeasuredLoadBalancer = sum.LoadBalancers[i].NotMeasured != ""
 		all[key] = f
 	}
-	return all, err
+	return all
 }

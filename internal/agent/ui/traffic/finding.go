@@ -17,8 +17,17 @@ import (
 // Finding is a cause of failing calls, as returned by /v1/connect/problems, or another problem of a service.
 type Finding struct {
 	finding.CallProblem
-	Period string `json:"-"` // since when it exists; see AddPeriods
+	r *frame.Request // see Findings.On
 }
+
+// Period returns since when the leader knows the finding, "" if it does not.
+func (f *Finding) Period() string { return frame.FormatPeriod(&f.Finding, f.r.Now()) }
+
+// CodeLink returns the address of the description of its code.
+func (f *Finding) CodeLink() string { return f.r.Link("finding", "code", string(f.Code)) }
+
+// Link returns the address of its Subject, "" for none.
+func (f *Finding) Link() string { return f.r.ServiceLink("service", f.Subject()) }
 
 // Title returns the headline, or the details of a finding without one.
 func (f *Finding) Title() string { return cmp.Or(f.Headline, f.What) }
@@ -49,7 +58,7 @@ type Findings []*Finding
 // ReadFindings returns the findings of the page's partition, also those that follow from others, since each marks a service or a call.
 func ReadFindings(r *frame.Request) (all Findings, err error) {
 	_, err = r.Client.Raw().Query("/v1/connect/problems", &all, frame.WithQuery(r.Once(), url.Values{"effects": {""}}))
-	return all.errorsFirst(), err
+	return all.On(r).errorsFirst(), err
 }
 
 func (all Findings) errorsFirst() Findings {
@@ -64,23 +73,22 @@ func (f *Finding) AlarmRule() string {
 	return lasting.RuleOf(&f.Finding)
 }
 
-// AddPeriods adds since when the leader knows each finding.
-func (all Findings) AddPeriods(r *frame.Request) {
+// On returns the findings of a response for the page of r.
+func (all Findings) On(r *frame.Request) Findings {
 	for _, f := range all {
-		f.Period = frame.FormatPeriod(&f.Finding, r.Now())
+		f.r = r
 	}
+	return all
 }
 
 // Folded returns one finding for each problem, the most urgent first.
 func (all Findings) Folded() (folded Findings) {
 	problems := make([]finding.CallProblem, len(all))
-	periods := map[finding.ID]string{}
 	for n, f := range all {
 		problems[n] = f.CallProblem
-		periods[f.ID()] = f.Period
 	}
 	for _, p := range finding.FoldCallProblems(problems) {
-		folded = append(folded, &Finding{CallProblem: p, Period: periods[p.ID()]})
+		folded = append(folded, &Finding{CallProblem: p, r: all[0].r})
 	}
 	return folded
 }

@@ -40,7 +40,7 @@ func ReadHistory(r *frame.Request, service string) (*History, error) {
 	if r.Get("period") == "day" {
 		query = frame.WithQuery(query, url.Values{"day": {""}})
 	}
-	found := History{HourLink: periodLink(r, "hour"), DayLink: periodLink(r, "day")}
+	found := History{HourLink: r.Relink("period", "hour") + "#traffic", DayLink: r.Relink("period", "day") + "#traffic"}
 	_, err := r.Client.Raw().Query(path, &found, query)
 	if err != nil {
 		return nil, err
@@ -50,12 +50,6 @@ func ReadHistory(r *frame.Request, service string) (*History, error) {
 		found.Start, found.Minutes = found.timeOf(1), found.Minutes[1:]
 	}
 	return &found, nil
-}
-
-func periodLink(r *frame.Request, period string) string {
-	query := r.URL.Query()
-	query.Set("period", period)
-	return "?" + query.Encode() + "#traffic"
 }
 
 // IsDay reports whether h has the last day.

@@ -27,7 +27,7 @@ func ReadProblems(r *frame.Request) (all Problems, findings Findings) {
 	for _, kind := range kinds {
 		all = append(all, kind.Items...)
 		if kind.Calls != nil {
-			findings = append(Findings{}, kind.Calls.errorsFirst()...)
+			findings = append(Findings{}, kind.Calls.On(r).errorsFirst()...)
 		}
 	}
 	return all, findings
@@ -44,7 +44,7 @@ func ReadAll(r *frame.Request) (Problems, Findings) {
 
 // Complete returns some findings about the calls of a service together with its other problems, errors first. These are the ones that
 // lictor doctor selects too: those of its tasks, and those of the services to which its routes lead.
-func (all Problems) Complete(calls Findings, s configentry.Service) Findings {
+func (all Problems) Complete(r *frame.Request, calls Findings, s configentry.Service) Findings {
 	found := slices.Clone(calls)
 	for n := range all {
 		f := &all[n]
@@ -52,7 +52,7 @@ func (all Problems) Complete(calls Findings, s configentry.Service) Findings {
 		isListed := slices.ContainsFunc(calls, func(other *Finding) bool { return other.ID() == f.ID() })
 		// A cause among the calls has an effect there for each service that it concerns.
 		if view.Concerns(f, s) && !isListed && (isRouted || !IsAboutCalls(f)) {
-			found = append(found, &Finding{CallProblem: finding.CallProblems([]finding.Finding{*f})[0]})
+			found = append(found, &Finding{CallProblem: finding.CallProblems([]finding.Finding{*f})[0], r: r})
 		}
 	}
 	return found.errorsFirst()

@@ -31,7 +31,7 @@
   function read() {
     const items = [...document.querySelectorAll(".boxes > li")], compact = items.length > maxDetailed && !narrow() && !items.some((i) => "group" in i.dataset);
     const boxes = items.map((item) => {
-      const { name, status, health, note, group } = item.dataset, audit = "audit" in item.dataset, title = shorten(name, compact ? 150 : 190), text = (narrow() ? [health] : [note, health]).concat(audit && "audit mode").filter(Boolean).join(", ");
+      const { name, status, health, note, group, mark } = item.dataset, audit = "audit" in item.dataset, title = shorten(name, compact ? 150 : 190) + (compact && mark ? ` (${mark})` : ""), text = (narrow() ? [health] : [note, health]).concat(mark, audit && "audit mode").filter(Boolean).join(", ");
       return {
         id: item.id, name, title, status, text, audit, group: group !== undefined, link: item.querySelector("a").href, height: compact ? 28 : text ? 46 : 32,
         width: Math.ceil(compact ? textWidth(title, "600 14px") + 34 : Math.max(90, textWidth(title, "600 14px") + 24, textWidth(text, "12px") + (status ? 38 : 24))),
@@ -183,7 +183,8 @@
     const text = search.value.trim().toLowerCase();
     let first = null;
     for (const a of drawing.querySelectorAll(".box")) {
-      const found = text !== "" && graph.boxes.find((b) => b.id === a.dataset.id).name.toLowerCase().includes(text);
+      const name = text.includes("/") ? a.dataset.id : graph.boxes.find((b) => b.id === a.dataset.id).name; // an ID has the full name
+      const found = text !== "" && name.toLowerCase().includes(text);
       a.classList.toggle("found", found);
       if (found && !first) first = a;
     }
