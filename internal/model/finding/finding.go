@@ -99,7 +99,7 @@ type Finding struct {
 	Remedy   string // what to do, as text
 	Command  string `json:",omitempty"` // solves or explains the problem
 
-	Failed    uint64    `json:",omitempty"` // the calls of the last minute that have failed or hang, if `What` has their number
+	Failed    uint64    `json:",omitempty"` // the number of failed or hanging calls in `What`, unless retries may have saved them
 	Instances []string  `json:",omitempty"` // IDs of the first affected proxies
 	Times     int       `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last      time.Time `json:",omitzero"`  // time of the last occurrence

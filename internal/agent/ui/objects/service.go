@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/silence"
@@ -79,7 +80,8 @@ type servicePage struct {
 
 	r        *frame.Request
 	overview traffic.Problems
-	healthy  map[string]int // instances by revision
+	total    callstats.Traffic // as in Figures
+	healthy  map[string]int    // instances by revision
 }
 
 func showService(r *frame.Request) (any, error) {
@@ -150,7 +152,7 @@ func showService(r *frame.Request) (any, error) {
 		p.Chain = describeChain(r, chain.Chain)
 	}
 	p.Traffic, err = traffic.ReadHistory(r, name)
-	p.Traffic.AddCurrent(p.Details.Total.Traffic)
+	p.Traffic.AddCurrent(p.total)
 	said(err)
 	p.Past, err = ReadChanges(r, name, r.Once())
 	p.LacksNodes = p.Hidden && err == nil // that read needs service:read
@@ -166,8 +168,10 @@ func (p *servicePage) readCalls() (err error) {
 	p.Details, err = readDetails(p.r, p.r.PageService(p.Name))
 	reads.Wait()
 	p.Requests = p.Details.Requests
-	if total := &p.Details.Total; total.Seconds > 0 {
-		p.Figures = traffic.FiguresOf(total.Traffic).Rated(total.Health)
+	total := []callstats.ServiceTraffic{p.Details.Total}
+	p.Details.Problems.CatchUpServices(total) // the callers may report some seconds after the tasks
+	if p.total = total[0].Traffic; p.total.Seconds > 0 {
+		p.Figures = traffic.FiguresOf(p.total).Rated(total[0].Health)
 	}
 	return err
 }

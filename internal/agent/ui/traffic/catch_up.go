@@ -13,11 +13,11 @@ type Calls struct {
 	Health  *callstats.Health
 }
 
-// CatchUp raises the errors of some calls to the number that each error about them names. The minute of a finding ends up to 20 seconds
+// CatchUp raises the errors of some calls to the number that each finding about them names. The minute of a finding ends up to 20 seconds
 // later than theirs, so a page would otherwise show a service as healthy beside its new outage.
 func (all Findings) CatchUp(shown []Calls) {
 	for _, f := range all {
-		if f.Failed == 0 || f.Warning || f.LoadBalancer || f.About != finding.AboutService {
+		if f.Failed == 0 || f.LoadBalancer || f.About != finding.AboutService {
 			continue
 		}
 		var affected []Calls
