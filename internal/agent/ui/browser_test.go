@@ -59,6 +59,7 @@ func TestBrowser(t *testing.T) {
 		{"follows a deployment", testDeployment},
 		{"shows failing requests, and an outage of last night", testOutagePages},
 		{"shows eight problems on the first screen", testEightProblems},
+		{"follows an outage through a partition with two namespaces", testOutageInPartition},
 		{"silences a service", testSilence},
 		{"draws the load balancer", testLoadBalancerOnMap},
 		{"searches and completes names", testSearch},

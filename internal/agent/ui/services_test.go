@@ -43,7 +43,7 @@ func TestServices_Filter(t *testing.T) {
 	for query, want := range map[string]string{
 		"tag=team-3": "3 selected", "tag=team-3&find=accounts-01": "1 of 3 selected", "health=passing": "31 " +
 			"selected", "all=yes": "32 total",
-		"all=yes&tag=%3Cb%3E": `<a href="/ui/service?name=painter&amp;ns=blue&amp;partition=default">painter</a>`, "ns=blue": "1 total",
+		"all=yes&tag=%3Cb%3E": `<a href="/ui/service?name=painter&amp;ns=blue&amp;partition=default">blue/painter</a>`, "ns=blue": "1 total",
 		"health=nonsense": "No service matches.",
 	} {
 		expectPage(t, s.get("/ui/services?"+query), 200, want)
