@@ -93,15 +93,16 @@ func (all failures) proxies() (found []*Proxy) {
 func (all failures) figures(total uint64) finding.Figures {
 	failed, calls := all.sum()
 	figures := describeShare(failed, max(calls, total, 1))
-	if all[0].Cause == callstats.Stalled {
-		figures.Text = fmt.Sprintf("%d still waiting", failed)
-	}
-	if all[0].Cause == callstats.Slow || all[0].Cause == callstats.OneWay {
-		figures.Failed = 0
+	switch all[0].Cause {
+	case callstats.Stalled:
+		return finding.Figures{Failed: failed, Text: fmt.Sprintf("%d still waiting", failed)}
+	case callstats.Slow, callstats.OneWay:
+		return finding.Figures{Text: figures.Text}
 	}
 	return figures
 }
 
 func describeShare(failed, calls uint64) finding.Figures {
-	return finding.Figures{Failed: failed, Text: fmt.Sprintf("%d of %d (%d%%) in the last minute", failed, calls, 100*failed/calls)}
+	text := fmt.Sprintf("%d of %d (%d%%) in the last minute", failed, calls, 100*failed/calls)
+	return finding.Figures{Failed: failed, Counted: calls, Text: text}
 }

@@ -64,7 +64,7 @@ func (c *calls) inboundProblem(code finding.Code, all failures) *problem {
 	mayBeHealthy := p.Code == finding.EndedByCallingProxy || p.Code == finding.AppResponsesPending
 	p.Blocks = complete && !mayBeHealthy && !p.LoadBalancer // readers take it for all callers
 	if !p.Blocks && c.savedByRetries(p) {
-		p.Severity, p.Failed = finding.Warning, 0
+		p.Severity, p.Failed, p.Counted = finding.Warning, 0, 0
 		p.What += ". No caller reports errors so far, so retries may have saved these calls"
 	}
 	return p

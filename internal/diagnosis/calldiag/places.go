@@ -120,7 +120,7 @@ func zoneProblem(zone finding.Subject, problems []*problem) *problem {
 
 	merged.Finding = finding.New(code, zone, finding.Values{
 		"services": listFirst(names, len(names), ", "), "symptoms": listFirst(symptoms, len(symptoms), "; "),
-		"figures":   finding.Figures{Failed: inside.Failed, Text: failedCalls(inside)},
+		"figures":   finding.Figures{Failed: inside.Failed, Counted: inside.Calls, Text: failedCalls(inside)},
 		"elsewhere": failedCalls(outside), "latency": latency(inside), "usual": latency(outside),
 	})
 	merged.Severity, merged.Cause = problems[0].Severity, problems[0].Cause

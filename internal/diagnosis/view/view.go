@@ -158,7 +158,7 @@ func missingEvidence(p *tracker.Problem) string {
 func (v *View) past(r *tracker.Record) finding.Finding {
 	f := v.recorded(r)
 	f.Last = cmp.Or(f.Last, r.Confirmed.UTC(), r.Found.UTC())
-	f.Blocks, f.Failed = false, 0
+	f.Blocks, f.Failed, f.Counted = false, 0, 0
 	if r.Repaired {
 		f.Remedy = "this cause has just been removed: wait a minute for the next reports of the caller's proxies"
 	}

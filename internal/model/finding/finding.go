@@ -100,6 +100,7 @@ type Finding struct {
 	Command  string `json:",omitempty"` // solves or explains the problem
 
 	Failed    uint64    `json:",omitempty"` // the number of failed or hanging calls in `What`, unless retries may have saved them
+	Counted   uint64    `json:",omitempty"` // all calls of which `Failed` are a part, if they have ended
 	Instances []string  `json:",omitempty"` // IDs of the first affected proxies
 	Times     int       `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last      time.Time `json:",omitzero"`  // time of the last occurrence
@@ -156,8 +157,8 @@ type Values map[string]any
 
 // Figures is the value of the placeholder {figures} for calls that have failed or hang.
 type Figures struct {
-	Failed uint64
-	Text   string
+	Failed, Counted uint64
+	Text            string
 }
 
 // String returns the text.
@@ -172,7 +173,7 @@ func New(code Code, subject Subject, values Values) Finding {
 		Headline: text(d.Headline), What: text(d.What), Remedy: text(d.Remedy),
 	}
 	if figures, ok := values["figures"].(Figures); ok && strings.Contains(d.What, "{figures}") {
-		f.Failed = figures.Failed
+		f.Failed, f.Counted = figures.Failed, figures.Counted
 	}
 	if words := strings.Fields(d.Command); len(words) > 0 {
 		for i, word := range words {

@@ -77,10 +77,11 @@ func title(words string) string { return strings.ToUpper(words[:1]) + words[1:] 
 
 // pages returns the list page and the form page.
 func (k *kind) pages() []frame.Page {
+	anyScope := k.group == "Tenancy" // they can delete and create the scope of their address
 	return []frame.Page{
-		{Path: address(k.plural), Title: title(k.plural), Group: k.group, Template: "list.html", Show: k.showList},
+		{Path: address(k.plural), Title: title(k.plural), Group: k.group, Template: "list.html", Show: k.showList, AnyScope: anyScope},
 		{Path: address(k.singular), Title: title(k.singular), Parent: address(k.plural), Template: "object.html",
-			Show: k.showObject, Do: k.handleForm},
+			Show: k.showObject, Do: k.handleForm, AnyScope: anyScope},
 	}
 }
 

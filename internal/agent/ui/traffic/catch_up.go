@@ -29,9 +29,12 @@ func (all Findings) CatchUp(shown []Calls) {
 				sum.Add(c.Traffic)
 			}
 		}
-		missing := f.Failed - min(f.Failed, sum.Errors+sum.Waiting)
+		failed := f.Failed
+		if calls := sum.Requests + sum.Connections; f.Counted > calls { // the minute of a proxy can be some seconds longer
+			failed = (f.Failed*calls + f.Counted/2) / f.Counted
+		}
 		successes := successesOf(&sum)
-		missing = min(missing, successes)
+		missing := min(failed-min(failed, sum.Errors+sum.Waiting), successes)
 		for _, c := range affected { // each gets its share of what remains
 			if own := successesOf(c.Traffic); own > 0 {
 				share := (missing*own + successes - 1) / successes
