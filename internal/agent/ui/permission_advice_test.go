@@ -39,7 +39,7 @@ const (
 )
 
 var permissionSteps = []permissionStep{
-	{page: "", shows: "Leader"}, {page: "map", shows: "api"}, {page: "services", shows: ">api<"}, {page: "services?all=yes", shows: ">api<"},
+	{page: "", shows: "Leader"}, {page: "map", shows: "api"}, {page: "services", shows: ">api<"}, {page: "services?all=yes", shows: "api</a>"},
 	{page: "service?name=api", shows: "127.0.0.7"}, {page: "instance?service=api&node=n&id=api", shows: "127.0.0.7"},
 	{page: "nodes", shows: "127.0.0.7"}, {page: "node?name=n", shows: "127.0.0.7"},
 	{page: "peerings", shows: "dc2"}, {page: "peering?name=dc2", shows: "dc2"},
