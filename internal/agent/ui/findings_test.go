@@ -120,7 +120,7 @@ func TestOverview_CausesFirstWithCodes(t *testing.T) {
 	}
 	page := s.get("/ui/")
 	expectText(t, page, "cause Proxies Code: proxy-hangs symptom Calls Code: calls-fail")
-	expectPage(t, page, 200, `href="finding?code=proxy-hangs"`)
+	expectPage(t, page, 200, `href="/ui/finding?code=proxy-hangs"`)
 
 	s.failure = nil
 	for _, d := range finding.Definitions() {

@@ -169,7 +169,8 @@ func TestLinks_KeepScopeDuringOutage(t *testing.T) {
 	expectText(t, s.get("/ui/?partition=shop"), "api responds with errors alarm")
 
 	start := &url.URL{Path: "/ui/", RawQuery: scopeQuery(teamWeb)}
-	queue, seen, visited := []*url.URL{start}, map[string]bool{start.String(): true}, map[string]bool{}
+	review := &url.URL{Path: "/ui/search", RawQuery: start.RawQuery + "&find=security"} // only the search leads to its page
+	queue, seen, visited := []*url.URL{start, review}, map[string]bool{start.String(): true}, map[string]bool{}
 	links := 0
 	for ; len(queue) > 0; queue = queue[1:] {
 		address := queue[0]
