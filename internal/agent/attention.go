@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/lasting"
 )
 
 // attention returns the API for problems that need attention, with the sources outside of the state.
@@ -37,13 +39,17 @@ func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) att
 
 // newProblemWatcher returns the task that keeps the history of problems.
 func (s *server) newProblemWatcher(api *attentionapi.API) *attentionapi.Watcher {
-	return &attentionapi.Watcher{API: api, Leads: s.raft.IsLeader, Log: s.log, FromLeader: func(ctx context.Context, response any) error {
+	w := &attentionapi.Watcher{API: api, Leads: s.raft.IsLeader, Log: s.log, FromLeader: func(ctx context.Context, response any) error {
 		leader, _ := s.raft.Leader()
 		if leader == "" {
 			return raftnode.ErrNoLeader
 		}
 		return s.forward.ProblemHistory(ctx, leader, response)
 	}}
+	if s.cfg.DataDir != "" {
+		w.File = filepath.Join(s.cfg.DataDir, lasting.HistoryFile)
+	}
+	return w
 }
 
 // otherServerAddresses returns the server ports of the others. A server that has just started may lead before gossip has found them.

@@ -24,6 +24,9 @@ const (
 	maxWhat  = 1000
 )
 
+// HistoryFile is the file in a server's data directory that keeps its history of problems from a stop to the next start.
+const HistoryFile = "problems.json"
+
 // Report lists the lasting errors of all partitions.
 type Report struct {
 	Count   int     // of all lasting errors

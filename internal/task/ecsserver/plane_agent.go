@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,6 +20,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/task/ecsserver/membership"
 )
 
@@ -30,6 +33,7 @@ const (
 // process is the agent that serves the cluster, and the work that needs it.
 type process struct {
 	stopWork, stop func() // both wait
+	dataDir        string
 }
 
 // start runs functions until stop is called.
@@ -56,8 +60,10 @@ func (p *plane) startAgent(ctx context.Context) {
 	if err := p.writeAuditKey(p.disk.dataDir(id)); err != nil {
 		p.log.Warn("cannot write the key for the audit log's hashes; this server's will differ from the others'", "err", err)
 	}
+	p.moveHistory(p.disk.dir, p.disk.dataDir(id))
 	p.serving.Store(true)
 	p.process = &process{
+		dataDir: p.disk.dataDir(id),
 		stop: start(context.WithoutCancel(ctx), func(ctx context.Context) {
 			for {
 				err := p.runAgent(ctx, settings)
@@ -76,7 +82,16 @@ func (p *plane) stopAgent() {
 		p.serving.Store(false)
 		p.process.stopWork()
 		p.process.stop()
+		p.moveHistory(p.process.dataDir, p.disk.dir)
 		p.process = nil
+	}
+}
+
+// moveHistory hands the history of problems from one agent to the next, which has a new data directory after a recovery.
+func (p *plane) moveHistory(from, to string) {
+	err := os.Rename(filepath.Join(from, lasting.HistoryFile), filepath.Join(to, lasting.HistoryFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.log.Warn("cannot keep the history of problems; alarms may count from zero", "err", err)
 	}
 }
 

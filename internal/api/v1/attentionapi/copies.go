@@ -36,18 +36,26 @@ func (c *historyCopy) tracked() tracker.State {
 	return s
 }
 
-// copyHistory handles GET /internal/attention, a request from another server.
-func (a *API) copyHistory(*httpserver.Request) (any, error) {
+// historyCopy returns nil if this server has no history.
+func (a *API) historyCopy() *historyCopy {
 	h := a.History
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.tracked.Time.IsZero() { // A server of 0.7.0 replaces its history with any response that has Records or Changes.
-		return struct{}{}, nil
+	if h.tracked.Time.IsZero() {
+		return nil
 	}
-	return historyCopy{
+	return &historyCopy{
 		Copy: h.tracked.Copy(), Controllers: slices.Clone(h.controllers), ECSClusters: slices.Clone(h.clusters),
 		LoadBalancers: a.LoadBalancers.Reports(), Changes: a.Changes,
-	}, nil
+	}
+}
+
+// copyHistory handles GET /internal/attention, a request from another server.
+func (a *API) copyHistory(*httpserver.Request) (any, error) {
+	if history := a.historyCopy(); history != nil {
+		return history, nil
+	}
+	return struct{}{}, nil // A server of 0.7.0 replaces its history with any response that has Records or Changes.
 }
 
 // follow replaces the history with the leader's, unless that has begun without it: the leader will then fetch this one.

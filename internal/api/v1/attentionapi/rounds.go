@@ -25,12 +25,17 @@ type Watcher struct {
 	Leads      func() bool
 	FromLeader func(ctx context.Context, response any) error // requests GET /internal/attention
 	Log        *slog.Logger
+	File       string // keeps the history from a stop to the next start; "" for none
 
 	rounds int
 }
 
 // Run calls Round until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
+	if w.File != "" {
+		w.useFile("read", w.API.LoadHistory)
+		defer w.useFile("save", w.API.SaveHistory)
+	}
 	w.API.CatchUp(ctx)
 	for backoff.For(ctx, roundInterval) {
 		if err := w.Round(ctx); err != nil && ctx.Err() == nil {
@@ -38,6 +43,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// useFile only logs an error: a server works without its earlier history.
+func (w *Watcher) useFile(verb string, use func(file string) error) {
+	if err := use(w.File); err != nil {
+		w.Log.Warn("failed to "+verb+" the history of problems", "file", w.File, logging.Err, err)
+	}
 }
 
 // Round records the problems of all partitions on the leader, and copies its history on the other servers.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -272,4 +274,29 @@ func TestSurvivors_HangingServerDelaysOneRead(t *testing.T) {
 			t.Errorf("the leader has waited %d times for a server that hangs, want 1", hung)
 		}
 	})
+}
+
+func TestHistoryFile_OnlyServerWithHistoryRestarts(t *testing.T) {
+	for pause, kept := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+		c, file := newTrio(t), filepath.Join(t.TempDir(), "history")
+		since := c.raiseAlarm()
+		if err := c.servers["c"].API.SaveHistory(file); err != nil {
+			t.Fatal(err)
+		}
+		c.restart("a", "b", "c")
+		c.Clock = c.Clock.Add(pause)
+		if err := c.servers["c"].API.LoadHistory(file); err != nil {
+			t.Fatal(err)
+		}
+		c.choose("b")
+		c.run(10 * time.Second)
+		if kept {
+			c.wantHistory(since, "db")
+		} else {
+			c.wantLasting(c.Root, 0)
+		}
+		if _, err := os.Stat(file); err == nil {
+			t.Error("the file stays")
+		}
+	}
 }
