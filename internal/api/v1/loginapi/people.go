@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -77,7 +77,9 @@ func (e *AuthMethods) propose(ctx context.Context, old *authmethod.Method, cmd f
 			return err
 		}
 	}
-	stored := func(tx *state.Tx) (*authmethod.Method, error) { return tx.AuthMethod(nil, cmd.Method.Scope, cmd.Method.Name) }
+	stored := func(tx *state.Tx) (*authmethod.Method, error) {
+		return tx.AuthMethod(nil, cmd.Method.Scope, cmd.Method.Name)
+	}
 	if err := operation.ProposeIf(ctx, e.Raft, cmd, cas, stored); err != nil || !forPeople {
 		return err
 	}
