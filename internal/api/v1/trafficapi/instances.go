@@ -36,10 +36,10 @@ type ServiceFigures struct {
 	LoadBalancer *loadbalancer.Calls `json:",omitempty"` // missing unless it has one, or the setting for one
 	Advice       []finding.Finding   `json:",omitempty"` // why calls of its load balancer are not measured, or not judged for rollback
 
-	// With ?requests, these have the response of `/v1/connect/requests/{service}`, and the sum of all calls, also of callers that the token
-	// may not read. All figures then count the same requests as these tables.
-	Requests *requesttable.Tables      `json:",omitempty"`
-	Total    *callstats.ServiceTraffic `json:",omitempty"`
+	// With ?requests, this is the response of `/v1/connect/requests/{service}`, and all figures count the same requests as it does.
+	Requests *requesttable.Tables `json:",omitempty"`
+	// With ?requests, this is the sum of all calls, also of callers that the token may not read.
+	Total *callstats.ServiceTraffic `json:",omitempty"`
 }
 
 // PairFigures are the calls from or to another service.
