@@ -173,6 +173,9 @@ func TestLinks_KeepScopeDuringOutage(t *testing.T) {
 	queue, seen, visited := []*url.URL{start, review}, map[string]bool{start.String(): true}, map[string]bool{}
 	links := 0
 	for ; len(queue) > 0; queue = queue[1:] {
+		if len(seen) > 1000 { // a link that adds the namespace to a name would never end
+			t.Fatalf("the links lead to ever new pages, such as %s", queue[0])
+		}
 		address := queue[0]
 		page := s.get(address.String())
 		body, path := page.Body.String(), strings.TrimPrefix(address.Path, "/ui/")
