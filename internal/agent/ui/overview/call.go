@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -137,7 +136,8 @@ func showCall(r *frame.Request) (_ any, err error) {
 		return err
 	}
 	explain := func(q *api.QueryOptions) error {
-		_, err := r.Client.Raw().Query("/v1/connect/explain", &explained, frame.WithQuery(q, url.Values{"source": {frame.FullName(source)}, "destination": {frame.FullName(destination)}}))
+		ends := url.Values{"source": {frame.FullName(source)}, "destination": {frame.FullName(destination)}}
+		_, err := r.Client.Raw().Query("/v1/connect/explain", &explained, frame.WithQuery(q, ends))
 		return err
 	}
 	reads := []func(*api.QueryOptions) error{readMap, explain}
@@ -153,7 +153,7 @@ func showCall(r *frame.Request) (_ any, err error) {
 		}
 	}
 	for _, c := range found.Calls {
-		if strings.EqualFold(frame.FullName(c.Source), frame.FullName(source)) && strings.EqualFold(frame.FullName(c.Destination), frame.FullName(destination)) {
+		if serviceID(c.Source) == serviceID(source) && serviceID(c.Destination) == serviceID(destination) {
 			found := &callPage{call: c, To: r.ShortName(destination), Changes: changes(c), Ago: "not in the last hour"}
 			found.explanation = explained
 			found.markUnmeasured()
