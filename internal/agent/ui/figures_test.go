@@ -1,11 +1,13 @@
 package ui_test
 
 import (
+	"context"
 	"regexp"
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/requeststats"
 )
 
@@ -31,7 +33,7 @@ func (s *site) beginOutage(counted uint64) {
 }
 
 func TestPages_OneFigureInFirstMinute(t *testing.T) {
-	allIsWell := regexp.MustCompile(`[> ]100%|no errors`)
+	allIsWell := regexp.MustCompile(`[> ]100%|no errors|Statuses: 500 × 10`)
 	for _, counted := range []uint64{0, 10} {
 		s := newSite(t)
 		s.logIn(routestest.Management)
@@ -53,4 +55,15 @@ func TestPages_OneFigureInFirstMinute(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPages_ErrorsAfterRecovery(t *testing.T) {
+	s := newSite(t)
+	s.logIn(routestest.Management)
+	s.beginOutage(400)
+	s.reportStatus("api", 0, 420, 0)
+	s.reportStatus("web", 0, 0, 0)
+	s.API.Attention.Streams = func(context.Context) ([]proxycfg.SyncStatus, bool) { return nil, false } // No proxy has a stream here.
+	expectText(t, s.get("/ui/"), "No open problems The figures of the last minute still have errors", "95% errors")
+	expectText(t, s.get("/ui/map"), "the calls have recovered", "95% errors")
 }

@@ -52,6 +52,17 @@ func testFormsLoseNothing(scripts bool) func(*site, *browser.Window, string) {
 			expectValue(s, w, c.field, "# my text")
 		}
 
+		s.Must("PUT", "/v1/kv/k", "old", nil)
+		w.Go(ui + "key?name=k")
+		w.Click("//summary[.='Delete']")
+		s.Must("PUT", "/v1/kv/k", "important", nil)
+		if scripts {
+			w.WaitForText("9 bytes")
+		}
+		w.Click("//button[.='Delete k']")
+		w.WaitForText("Another user has changed this")
+		s.expectKey("important", 0)
+
 		s.Must("PUT", "/v1/kv/motd?ns=team-1", "x", nil)
 		w.Go(ui + "namespace?id=team-1")
 		w.Click("//summary[.='Delete']")

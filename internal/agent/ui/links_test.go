@@ -228,6 +228,7 @@ func TestSearch_PrintedNames(t *testing.T) {
 	for text, want := range map[string]string{
 		"team-1/web": "web", " Team-1/WEB ": "web", "shop/team-1/web": "web", "shop/default/api": "api", "default/api": "api",
 		"127.0.1.3": "api", "127.0.1.3:8080": "api", "127.0.1.3:20000": "api", "127.0.2.9:81": "ledger", taskID("db", 0)[:8]: "db",
+		"spiffe://11111111-2222-3333-4444-555555555555.consul/ap/shop/ns/team-1/dc/dc1/svc/db": "db",
 	} {
 		scopes := []string{scopeQuery(teamWeb), scopeQuery(teamAPI)}
 		if strings.HasPrefix(text, "shop/") {
@@ -252,6 +253,7 @@ func TestSearch_PrintedNames(t *testing.T) {
 			}
 		}
 	}
+	expectText(t, s.get("/ui/search?partition=shop&find=127.0.1.3:9"), "Nothing that you may view matches.")
 }
 
 func TestMapAndList_AlarmAndSilence(t *testing.T) {
@@ -261,4 +263,5 @@ func TestMapAndList_AlarmAndSilence(t *testing.T) {
 	expectText(t, s.get("/ui/services?all=yes&partition=shop"), "api alarm", "web silenced")
 	expectText(t, s.get("/ui/map?"+scopeQuery(teamWeb)), "default/api calls fail alarm", "team-1/web 1 healthy silenced",
 		"team-1/nightly no instances")
+	expectText(t, s.get("/ui/map?"+scopeQuery(teamAPI)), "team-1/web 1 healthy silenced")
 }

@@ -70,6 +70,7 @@ func TestLists_Sorted(t *testing.T) {
 
 func TestIntentions_LastUse(t *testing.T) {
 	s := newSite(t)
+	s.registerService("api", "passing")
 	s.logIn(routestest.Management)
 	for _, pair := range []string{"web&destination=api", "*&destination=api", "job&destination=*", "web&destination=*"} {
 		s.Must("PUT", "/v1/connect/intentions/exact?source="+pair, `{"Action":"allow"}`, nil)

@@ -76,3 +76,21 @@ func TestPages_TokenLacksNodeRead(t *testing.T) {
 		}
 	}
 }
+
+func TestLists_UnknownNames(t *testing.T) {
+	s := newSite(t)
+	s.addPartition()
+	s.addTeamObjects()
+	s.Must("PUT", "/v1/connect/intentions/exact?source=shop/default/web&destination=shop/default/api", `{"Action":"deny"}`, nil)
+	s.Must("PUT", "/v1/acl/binding-rule?partition=shop", `{"AuthMethod":"of-default","BindType":"role","BindName":"nope"}`, nil)
+	s.logIn(routestest.Management)
+	for page, want := range map[string]string{
+		"intentions": "web → api unknown service web", "binding-rules": "role nope unknown role nope",
+	} {
+		got := s.get("/ui/" + page + "?partition=shop")
+		expectText(t, got, want)
+		if n := strings.Count(got.Body.String(), ">unknown "); n != 1 {
+			t.Errorf("%s has %d marks, want 1", page, n)
+		}
+	}
+}

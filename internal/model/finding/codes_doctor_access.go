@@ -199,7 +199,7 @@ var (
 	BindingRuleRoleMissing = defineLocal(Definition{
 		Code: "binding-rule-role-missing", Severity: Error,
 		What:     "a binding rule of {method} grants the role {role}, which does not exist",
-		Remedy:   setupAgain,
+		Remedy:   "correct the rule if it has a wrong name. Otherwise " + setupAgain,
 		Explains: preventsAllLogins,
 	})
 	OutboundFederationDisabled = defineLocal(Definition{

@@ -28,7 +28,9 @@ var authMethods = kind{
 	singular: "auth method", plural: "auth methods", group: "Access", columns: []string{"Name", "Type", "Description"},
 	list: func(r *frame.Request) ([]row, error) {
 		all, _, err := r.Client.ACL().AuthMethodList(r.Follow())
-		return rowsOf(all, func(m *api.ACLAuthMethodListEntry) row { return row{m.Name, []string{m.Name, m.Type, m.Description}} }), err
+		return rowsOf(all, func(m *api.ACLAuthMethodListEntry) row {
+			return row{ID: m.Name, Cells: []string{m.Name, m.Type, m.Description}}
+		}), err
 	},
 	read:  readAuthMethod,
 	write: writeAuthMethod,

@@ -38,7 +38,7 @@ var bindingRules = kind{
 		}}
 		if id != "" {
 			t.Name = ruleName(b)
-			t.unknown = func() []*frame.Unknown { return []*frame.Unknown{unknownBinding(r, b)} }
+			t.unknown = ruleRow(b).unknown
 		} else if b.AuthMethod == "" {
 			t.Fields = append([]field{{Name: "method", Label: "Auth method", Required: true}}, t.Fields...)
 		}
@@ -63,9 +63,16 @@ var bindingRules = kind{
 }
 
 // unknownBinding returns the notice for a rule whose role, policy or service does not exist, else nil. Logins ignore a missing one.
-func unknownBinding(r *frame.Request, b *api.ACLBindingRule) *frame.Unknown {
-	m, _, err := r.Client.ACL().AuthMethodRead(b.AuthMethod, r.Once())
-	if m == nil || err != nil || strings.Contains(b.BindName, "${") {
+func unknownBinding(l *lookup, b *api.ACLBindingRule) *frame.Unknown {
+	if strings.Contains(b.BindName, "${") {
+		return nil
+	}
+	r := l.r
+	m := once(l, "auth method "+b.AuthMethod, func() *api.ACLAuthMethod {
+		m, _, _ := r.Client.ACL().AuthMethodRead(b.AuthMethod, r.Once()) // without it, nothing is known to be missing
+		return m
+	})
+	if m == nil {
 		return nil
 	}
 	q := r.Once()
@@ -74,7 +81,7 @@ func unknownBinding(r *frame.Request, b *api.ACLBindingRule) *frame.Unknown {
 		q.Namespace = tenancy.Wildcard // the name is looked up in the namespace of each token
 	}
 	if b.BindType == api.BindingRuleBindTypeService && q.Namespace == "" {
-		return UnknownService(r, r.PageService(b.BindName))
+		return l.service(r.PageService(b.BindName))
 	}
 	path := map[api.BindingRuleBindType]string{
 		api.BindingRuleBindTypeRole: "/v1/acl/roles", api.BindingRuleBindTypePolicy: "/v1/acl/policies",
@@ -84,9 +91,14 @@ func unknownBinding(r *frame.Request, b *api.ACLBindingRule) *frame.Unknown {
 	}
 
 	type listed struct{ ID, Name, Namespace string }
-	var all []listed
-	meta, err := r.Client.Raw().Query(path, &all, q)
-	if err != nil || meta.ResultsFilteredByACLs {
+	all := once(l, path+"?"+q.Namespace, func() []listed {
+		all := []listed{}
+		if meta, err := r.Client.Raw().Query(path, &all, q); err != nil || meta.ResultsFilteredByACLs {
+			return nil
+		}
+		return all
+	})
+	if all == nil {
 		return nil
 	}
 	names := namesOf(all, func(one listed) string { return one.Name })
@@ -106,7 +118,10 @@ func variableOf(b *api.ACLBindingRule) string {
 func ruleName(b *api.ACLBindingRule) string { return string(b.BindType) + " " + b.BindName }
 
 func ruleRow(b *api.ACLBindingRule) row {
-	return row{b.ID, []string{ruleName(b), b.AuthMethod, cmp.Or(b.Selector, "every login")}}
+	return row{
+		ID: b.ID, Cells: []string{ruleName(b), b.AuthMethod, cmp.Or(b.Selector, "every login")},
+		unknown: func(l *lookup) []*frame.Unknown { return []*frame.Unknown{unknownBinding(l, b)} },
+	}
 }
 
 func writeBindingRule(f *form) (string, error) {

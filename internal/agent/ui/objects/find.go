@@ -1,12 +1,12 @@
 package objects
 
 import (
-	"net"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -33,6 +33,11 @@ func FindServices(r *frame.Request, text string) ([]configentry.Service, error) 
 
 // servicesNamed returns the services of the page's partition that match a text, and those of the partition that the text names.
 func servicesNamed(r *frame.Request, text string) (found []*ServiceSummary, err error) {
+	if address, err := url.Parse(text); err == nil {
+		if id, err := ca.ParseServiceID(address); err == nil {
+			text = frame.FullName(frame.Service(id.Partition, id.Namespace, id.Service))
+		}
+	}
 	partitions := []string{r.Partition()}
 	if parts := strings.Split(tenancy.Fold(text), "/"); len(parts) > 2 && parts[0] != r.Partition() {
 		partitions = append(partitions, parts[0])
@@ -71,15 +76,7 @@ type foundInstance struct {
 
 // findInstances returns the instances of the page's partition with a text in their ID, address or metadata.
 func findInstances(r *frame.Request, text string) (found []foundInstance, err error) {
-	search := func(text string) error {
-		q := frame.WithQuery(r.Once(), url.Values{"text": {text}, "ns": {tenancy.Wildcard}})
-		_, err := r.Client.Raw().Query("/v1/catalog/search", &found, q)
-		return err
-	}
-	err = search(text)
-	if host, _, invalid := net.SplitHostPort(text); err == nil && len(found) == 0 && invalid == nil && net.ParseIP(host) != nil {
-		err = search(host) // the port may be that of the sidecar
-		found = slices.DeleteFunc(found, func(i foundInstance) bool { return i.Address != host })
-	}
+	q := frame.WithQuery(r.Once(), url.Values{"text": {text}, "ns": {tenancy.Wildcard}})
+	_, err = r.Client.Raw().Query("/v1/catalog/search", &found, q)
 	return found, err
 }

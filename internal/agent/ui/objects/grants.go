@@ -107,14 +107,11 @@ func templateNames(templates []*api.ACLTemplatedPolicy) string {
 	return strings.Join(names, ", ")
 }
 
-// maxCheckedIdentities bounds the reads for the page of a token or role.
-const maxCheckedIdentities = 5
-
 // unknownIdentities returns object.unknown for service identities.
-func unknownIdentities(r *frame.Request, ids []*api.ACLServiceIdentity) func() []*frame.Unknown {
-	return func() (all []*frame.Unknown) {
-		for _, id := range ids[:min(len(ids), maxCheckedIdentities)] {
-			all = append(all, UnknownService(r, r.PageService(id.ServiceName)))
+func unknownIdentities(ids []*api.ACLServiceIdentity) unknownNames {
+	return func(l *lookup) (all []*frame.Unknown) {
+		for _, id := range ids {
+			all = append(all, l.service(l.r.PageService(id.ServiceName)))
 		}
 		return all
 	}

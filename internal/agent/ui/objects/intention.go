@@ -27,7 +27,8 @@ var intentions = kind{
 			r.NeedRules(r.ScopeOf(""), frame.Rule(acl.IntentionRead, ""))
 		}
 		return rowsOf(all, func(i *api.Intention) row {
-			return row{intentionID(i), []string{intentionName(r, i), action(i), "", strconv.Itoa(i.Precedence), i.Description}}
+			cells := []string{intentionName(r, i), action(i), "", strconv.Itoa(i.Precedence), i.Description}
+			return row{ID: intentionID(i), Cells: cells, unknown: unknownEnds(i)}
 		}), err
 	},
 	read:  readIntention,
@@ -41,6 +42,15 @@ var intentions = kind{
 		}
 		return r.NamePermission(err, acl.IntentionWrite, destination)
 	},
+}
+
+func unknownEnds(i *api.Intention) unknownNames {
+	return func(l *lookup) (all []*frame.Unknown) {
+		if originOf(i) == (intention.Origin{}) {
+			all = append(all, l.service(frame.Service(i.SourcePartition, i.SourceNS, i.SourceName)))
+		}
+		return append(all, l.service(destinationOf(i)))
+	}
 }
 
 // confirmIntention returns an error until the user has confirmed the live calls that an action would deny.
@@ -127,13 +137,7 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		t.Properties = []property{{"Source", from}, {"Destination", to},
 			{"Precedence", strconv.Itoa(i.Precedence) + " of 9; if several intentions match, the one with the highest precedence applies"},
 			{"Changed", formatTime(&i.UpdatedAt)}, {"Last used", readLastUse(r).describe(r, intentionID(i))}}
-		t.unknown = func() []*frame.Unknown {
-			all := []*frame.Unknown{UnknownService(r, destinationOf(i))}
-			if originOf(i) == (intention.Origin{}) {
-				all = slices.Insert(all, 0, UnknownService(r, frame.Service(i.SourcePartition, i.SourceNS, i.SourceName)))
-			}
-			return all
-		}
+		t.unknown = unknownEnds(i)
 	}
 	if len(i.Permissions) > 0 {
 		t.Requests = requestRules(i)

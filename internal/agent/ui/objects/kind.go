@@ -32,8 +32,10 @@ type kind struct {
 
 // row is an object in a list. The first cell is a link to the form.
 type row struct {
-	ID    string
-	Cells []string
+	ID      string
+	Cells   []string
+	Unknown []*frame.Unknown // found with unknown, for the visible rows
+	unknown unknownNames     // may be nil
 }
 
 // object is an object in a form.
@@ -47,8 +49,7 @@ type object struct {
 	Requests   []requestRule // of an intention
 	Secret     bool          // the user may request the object's secret
 	Deleted    bool          // marked for deletion
-	// unknown returns the names in the object of which nothing is known. It may be nil, and so may the elements of its result.
-	unknown func() []*frame.Unknown
+	unknown    unknownNames  // may be nil
 }
 
 // text returns the text for the search.
@@ -105,10 +106,17 @@ func (k *kind) names() *kindNames {
 func (k *kind) showList(r *frame.Request) (any, error) {
 	rows, err := k.rows(r)
 	l := objectList{list: rows, Kind: k.names()}
-	if err == nil && k.annotate != nil && len(rows.Rows) > 0 {
+	if err != nil {
+		return nil, err
+	}
+	if k.annotate != nil && len(rows.Rows) > 0 {
 		l.Note = k.annotate(r, rows.Rows)
 	}
-	return l, err
+	names := newLookup(r)
+	for i := range rows.Rows {
+		rows.Rows[i].Unknown = names.all(rows.Rows[i].unknown)
+	}
+	return l, nil
 }
 
 // rows returns the requested page of the list.
@@ -171,9 +179,7 @@ func (k *kind) showObject(r *frame.Request) (any, error) {
 		t.ReadOnly = "This " + k.singular + " is being deleted."
 	}
 	page := objectPage{object: t, Kind: k.names(), ID: id, Done: map[string]string{"saved": "Saved."}[r.Get("done")]}
-	if t.unknown != nil {
-		page.Unknown = slices.DeleteFunc(t.unknown(), func(u *frame.Unknown) bool { return u == nil })
-	}
+	page.Unknown = newLookup(r).all(t.unknown)
 	return page, nil
 }
 

@@ -15,7 +15,7 @@ var policies = kind{
 	singular: "policy", plural: "policies", group: "Access", columns: []string{"Name", "Description"},
 	list: func(r *frame.Request) ([]row, error) {
 		all, _, err := r.Client.ACL().PolicyList(r.Follow())
-		return rowsOf(all, func(p *api.ACLPolicyListEntry) row { return row{p.ID, []string{p.Name, p.Description}} }), err
+		return rowsOf(all, func(p *api.ACLPolicyListEntry) row { return row{ID: p.ID, Cells: []string{p.Name, p.Description}} }), err
 	},
 	read: func(r *frame.Request, id string) (*object, error) {
 		p := &api.ACLPolicy{}

@@ -14,7 +14,8 @@ var roles = kind{
 	list: func(r *frame.Request) ([]row, error) {
 		all, _, err := r.Client.ACL().RoleList(r.Follow())
 		return rowsOf(all, func(p *api.ACLRole) row {
-			return row{p.ID, []string{p.Name, describeGrants(p.Policies, nil, p.ServiceIdentities, p.NodeIdentities, p.TemplatedPolicies), p.Description}}
+			grants := describeGrants(p.Policies, nil, p.ServiceIdentities, p.NodeIdentities, p.TemplatedPolicies)
+			return row{ID: p.ID, Cells: []string{p.Name, grants, p.Description}}
 		}), err
 	},
 	read: func(r *frame.Request, id string) (*object, error) {
@@ -31,7 +32,7 @@ var roles = kind{
 				{Name: "name", Label: "Name", Value: p.Name, Required: true},
 				{Name: "description", Label: "Description", Value: p.Description},
 			}, grantFields(r, p.Policies, p.ServiceIdentities, p.NodeIdentities)...),
-			unknown: unknownIdentities(r, p.ServiceIdentities),
+			unknown: unknownIdentities(p.ServiceIdentities),
 		}, nil
 	},
 	write: writeRole,

@@ -13,7 +13,7 @@ var namespaces = kind{
 	singular: "namespace", plural: "namespaces", group: "Tenancy", columns: []string{"Name", "Description"},
 	list: func(r *frame.Request) ([]row, error) {
 		all, _, err := r.Client.Namespaces().List(r.Follow())
-		return rowsOf(all, func(n *api.Namespace) row { return row{n.Name, []string{n.Name, n.Description}} }), err
+		return rowsOf(all, func(n *api.Namespace) row { return row{ID: n.Name, Cells: []string{n.Name, n.Description}} }), err
 	},
 	read: func(r *frame.Request, id string) (*object, error) {
 		if id == "" {
@@ -65,7 +65,7 @@ var partitions = kind{
 	singular: "partition", plural: "partitions", group: "Tenancy", columns: []string{"Name", "Description"},
 	list: func(r *frame.Request) ([]row, error) {
 		all, _, err := r.Client.Partitions().List(r.Context(), r.Follow())
-		return rowsOf(all, func(p *api.Partition) row { return row{p.Name, []string{p.Name, p.Description}} }), err
+		return rowsOf(all, func(p *api.Partition) row { return row{ID: p.Name, Cells: []string{p.Name, p.Description}} }), err
 	},
 	read: func(r *frame.Request, id string) (*object, error) {
 		description := field{Name: "description", Label: "Description"}

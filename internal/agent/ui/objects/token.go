@@ -42,7 +42,7 @@ var tokens = kind{
 			Fields: []field{{Name: "description", Label: "Description", Value: t.Description}},
 		}
 		if t.AuthMethod == "" { // a task logs in before it registers
-			shown.unknown = unknownIdentities(r, t.ServiceIdentities)
+			shown.unknown = unknownIdentities(t.ServiceIdentities)
 		}
 		if id != "" {
 			shown.Name = tokenName(t.Description, t.AccessorID)

@@ -22,7 +22,7 @@ func listTokens(r *frame.Request) (*list[row], error) {
 	descriptions := map[string]string{}
 	for _, t := range all {
 		grants := describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)
-		line := row{t.AccessorID, []string{listedTokenName(t), grants, formatTime(&t.CreateTime), formatTime(t.ExpirationTime)}}
+		line := row{ID: t.AccessorID, Cells: []string{listedTokenName(t), grants, formatTime(&t.CreateTime), formatTime(t.ExpirationTime)}}
 		if taskOf(t) != "" || t.AuthMethod != "" && len(t.ServiceIdentities) > 0 {
 			tasks = append(tasks, line)
 		} else {

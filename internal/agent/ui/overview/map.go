@@ -258,13 +258,25 @@ func showMap(r *frame.Request) (any, error) {
 	return m, m.search(r)
 }
 
+// RecentErrors reports whether a line shows failing calls, although there is no finding.
+func (m *mapPage) RecentErrors() bool {
+	hasFailed := func(r *row) bool { return r.State == "used" && r.Failing == lineClasses[callstats.Failing] }
+	return len(m.findings) == 0 && slices.ContainsFunc(m.Rows, hasFailed)
+}
+
 // addHealth adds the status to the boxes of services. The response has the instances of one namespace, or of all ("*").
 func (m *mapPage) addHealth(r *frame.Request, found *serviceMap, namespace string, problems traffic.Problems) {
+	var neighbours []*box // in the other namespaces
 	for _, b := range m.boxes {
-		if s := b.service; s.Peer == "" && s.Partition == r.Partition() && (s.Namespace == namespace || namespace == tenancy.Wildcard) {
+		switch s := b.service; {
+		case s.Peer != "" || s.Partition != r.Partition():
+		case s.Namespace == namespace || namespace == tenancy.Wildcard:
 			b.Health = "no instances"
+		default:
+			neighbours = append(neighbours, b)
 		}
 	}
+	addNeighbourHealth(r, neighbours)
 	for _, name := range found.CallNames {
 		if b := m.boxes[serviceID(name)]; b != nil {
 			b.Health = "people" // the health of a service with that name replaces it
@@ -287,6 +299,21 @@ func (m *mapPage) addHealth(r *frame.Request, found *serviceMap, namespace strin
 	for _, f := range m.findings {
 		if b := m.boxes[serviceID(f.Service)]; b != nil && f.Cause == string(callstats.NoService) {
 			b.Status, b.Health = "critical", "no such service"
+		}
+	}
+}
+
+func addNeighbourHealth(r *frame.Request, boxes []*box) {
+	if len(boxes) == 0 {
+		return
+	}
+	all, complete, _ := objects.ReadServices(r, tenancy.Wildcard, r.Once()) // without them the health is unknown
+	for _, b := range boxes {
+		isIt := func(s *objects.ServiceSummary) bool { return s.Service().Folded() == b.service.Folded() }
+		if i := slices.IndexFunc(all, isIt); i >= 0 {
+			b.setHealth(all[i].InstanceCounts)
+		} else if complete {
+			b.Health = "no instances"
 		}
 	}
 }

@@ -90,6 +90,8 @@ func linkTo(r *frame.Request, i *findingView) string {
 	switch i.About {
 	case finding.AboutLogin:
 		return r.Link("refused", append(in, "id", i.Name)...)
+	case finding.AboutToken:
+		return r.Link("token", append(in, "id", i.Name)...)
 	case finding.AboutService:
 		return r.ServiceLink("service", i.Service())
 	case finding.AboutNode, finding.AboutPeering:

@@ -1,10 +1,13 @@
 package overview
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/revocation"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Revocation has the pages that list revocations, and confirm a new one.
@@ -32,6 +35,10 @@ func revocationPath(r *frame.Request) string {
 func showRevocationPlan(r *frame.Request) (any, error) {
 	var plan revocation.Plan
 	_, err := r.Client.Raw().Query(revocationPath(r), &plan, frame.NeedsLeader(r.Once()))
+	if frame.StatusOf(err) == http.StatusForbidden { // the error names only the first that is missing
+		r.NeedRules(r.ScopeOf(""), frame.Rule(acl.RevocationWrite, ""))
+		r.NeedRules(tenancy.Default, frame.Rule(acl.OperatorRead, ""))
+	}
 	return &plan, err
 }
 

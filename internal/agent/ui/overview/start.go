@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/silence"
@@ -186,13 +187,13 @@ func (e *expirations) Remaining(t time.Time) string {
 	case left <= 0:
 		return "expired"
 	case left < time.Hour:
-		return fmt.Sprintf("in %d minutes", int(left.Minutes()))
+		return "in " + plural.Count(int(left.Minutes()), "minute")
 	case left < 48*time.Hour:
-		return fmt.Sprintf("in %d hours", int(left.Hours()))
+		return "in " + plural.Count(int(left.Hours()), "hour")
 	case left < 730*24*time.Hour:
-		return fmt.Sprintf("in %d days", int(left.Hours()/24))
+		return "in " + plural.Count(int(left.Hours()/24), "day")
 	default:
-		return fmt.Sprintf("in %d years", int(left.Hours()/24/365))
+		return "in " + plural.Count(int(left.Hours()/24/365), "year")
 	}
 }
 
@@ -291,7 +292,7 @@ acl = "read"`
 // Status returns the state of the partition as the status of a check, "none" if it is not known.
 func (p *startPage) Status() string {
 	status := api.HealthPassing
-	if p.NoProblems != "" || len(p.Denied) > 0 || len(p.Unknown) > 0 || len(p.Unmeasured) > 0 || p.Measured.Unconfirmed() {
+	if p.RecentErrors() || p.NoProblems != "" || len(p.Denied) > 0 || len(p.Unknown) > 0 || len(p.Unmeasured) > 0 || p.Measured.Unconfirmed() {
 		status = "none"
 	}
 	for _, kind := range p.Problems {
@@ -302,6 +303,12 @@ func (p *startPage) Status() string {
 		}
 	}
 	return status
+}
+
+// RecentErrors reports whether there is no problem, although the calls to a service have failed in the last minute.
+func (p *startPage) RecentErrors() bool {
+	hasFailed := func(s callstats.ServiceTraffic) bool { return s.Health == callstats.Failing }
+	return len(p.Problems) == 0 && p.NoProblems == "" && slices.ContainsFunc(p.Requests.Services, hasFailed)
 }
 
 func (p *startPage) allProblems() (all traffic.Problems) {

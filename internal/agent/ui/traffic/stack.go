@@ -123,11 +123,20 @@ func (h *History) Peaks() (peaks []Peak) {
 			share = float64(failed) / float64(sum.Connections+failed)
 		}
 		text := FormatShare(share) + " of the calls failed"
-		if codes := describeCodes(&sum); codes != "" {
+		if codes := describeCodes(&sum); codes != "" && (h.Minutes[first] != h.current || hasAllCodes(&sum)) {
 			text += ". Statuses: " + codes
 		}
 		peaks = append(peaks, Peak{Time: h.span(first, i), Text: text, weight: float64(failed) * share})
 	}
 	slices.SortStableFunc(peaks, func(a, b Peak) int { return cmp.Compare(b.weight, a.weight) })
 	return peaks[:min(len(peaks), maxPeaks)]
+}
+
+// hasAllCodes reports whether each error has a code. Those that Findings.CatchUp has added have none.
+func hasAllCodes(t *callstats.Traffic) bool {
+	counted := t.Rejected() + t.Redirects()
+	for _, c := range t.Codes.Sorted() {
+		counted += uint64(c.Count) + 1 // each is rounded to the minute
+	}
+	return counted >= t.Errors
 }

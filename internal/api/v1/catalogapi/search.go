@@ -1,6 +1,7 @@
 package catalogapi
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -28,7 +29,7 @@ type FoundInstance struct {
 const maxFoundInstances = 50
 
 // SearchInstances returns the first readable instances, except sidecars, with f.Name in their ID, metadata values, or address and
-// port, in any case.
+// port, in any case. A sidecar's exact address and port find its instance.
 func (e *Catalog) SearchInstances(ctx context.Context, caller acl.Caller, f Find) ([]FoundInstance, operation.Meta, error) {
 	var out []FoundInstance
 	text := strings.ToLower(f.Name)
@@ -55,7 +56,11 @@ func (e *Catalog) SearchInstances(ctx context.Context, caller acl.Caller, f Find
 					found.Address = node.Address
 				}
 			}
-			if i.Kind != catalog.KindConnectProxy && containsText(i, found.Address, text) {
+			switch {
+			case i.Kind != catalog.KindConnectProxy && containsText(i, found.Address, text):
+				out = append(out, found)
+			case i.Kind == catalog.KindConnectProxy && text == net.JoinHostPort(found.Address, strconv.Itoa(i.Port)):
+				found.Service, found.ID = i.Proxy.DestinationServiceName, cmp.Or(i.Proxy.DestinationServiceID, i.ID)
 				out = append(out, found)
 			}
 		}

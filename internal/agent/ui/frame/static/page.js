@@ -104,7 +104,8 @@ function renew(old, now) {
   }
 }
 
-const touched = (form) => form.contains(document.activeElement) || edited(form);
+// An opened confirmation stays too, so that it cannot apply to a version that has arrived meanwhile.
+const touched = (form) => form.contains(document.activeElement) || form.closest("details[open]") !== null || edited(form);
 
 const edited = (form) => [...form.elements].some((field) =>
   field.type === "checkbox" || field.type === "radio" ? field.checked !== field.defaultChecked
