@@ -71,6 +71,9 @@ func (r *Record) restoreID() {
 	if _, err := fmt.Sscanf(r.Key, "[%q %q %q]", &code, &subject, &detail); err != nil {
 		return
 	}
+	if r.Peak != nil {
+		r.Peak.restoreID()
+	}
 	r.Item.Key = detail
 	if r.Item.Code == finding.Consequence {
 		own := r.Item

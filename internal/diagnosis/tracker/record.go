@@ -31,7 +31,10 @@ type Record struct {
 
 	Repaired        bool `json:",omitempty"` // its cause is gone, while the proxies still count its failed calls
 	EndedByElection bool `json:",omitempty"` // it is resolved, and only an earlier leader has found it
-	Aftermath       bool `json:",omitempty"` // it names no cause, and continues a record that has named one
+	Aftermath       bool `json:",omitempty"` // it continues a record that says more about its cause
+
+	// Peak is the record before its finding began to fade, for up to changeTime.
+	Peak *Record `json:",omitempty"`
 
 	// Dated is set once Item.Since is final.
 	Dated bool `json:",omitempty"`
@@ -102,6 +105,7 @@ func (s *State) matchList(list List, due []finding.Finding, round *Round) (recor
 			continue
 		}
 		if !r.isResolved() && !round.Partial[list] {
+			r.restorePeak()
 			r.Item.Resolved = round.Now.UTC()
 			r.EndedByElection = r.Found.Before(s.elected)
 		}
@@ -113,6 +117,8 @@ func (s *State) matchList(list List, due []finding.Finding, round *Round) (recor
 // update replaces the finding of a record, and keeps its start.
 func (r *Record) update(f finding.Finding, now time.Time) {
 	r.Began = cmp.Or(r.Began, f.Since)
+	r.notePeak(&f, now)
+	r.detachLoneEffect(now)
 	f.Since = r.Item.Since
 	f.CauseSince = r.Item.CauseSince
 	r.Item = f

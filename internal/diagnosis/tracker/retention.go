@@ -75,7 +75,10 @@ func replacedRecords(records []Record, now time.Time) map[*Record]bool {
 	for _, r := range resolved {
 		for _, next := range latest[subjectOf(&r.Item)] {
 			switch {
-			case next == r, replaced[r], replaced[next], !next.follows(r), next.isSeparateCause(r):
+			case next == r, replaced[r], replaced[next]:
+			case r.Item.Resolved.Equal(now) && r.isBrief() && next.explains(r):
+				replaced[r] = true
+			case !next.follows(r), next.isSeparateCause(r):
 			case next.Item.Severity.Compare(r.Item.Severity) >= 0 && (!next.Aftermath || r.Item.Cause == unknownCause):
 				replaced[r] = true
 				if !r.EndedAsEffect() {

@@ -64,7 +64,7 @@ func (s *State) isLastError(r *Record) bool {
 // continues reports whether a new record belongs to the same outage as a recent one of its subject.
 func (r *Record) continues(earlier *Record, now time.Time) bool {
 	switch {
-	case r.repeats(earlier):
+	case r.repeats(earlier), earlier.explains(r):
 		return true
 	case earlier.Item.Code == "", earlier.Item.Code.Definition().Past, r.beginsBeside(earlier, now):
 		return false
@@ -103,7 +103,8 @@ func (r *Record) inherit(continued []*Record, now time.Time) {
 		if start := earlier.Item.CauseStart(); start.Before(causeSince) {
 			causeSince = start
 		}
-		if r.Item.Cause == unknownCause && earlier.hasKnownCause() {
+		isEffect := earlier.explains(r) || earlier.isLoneEffect() && r.Item.Source.Name != ""
+		if isEffect || r.Item.Cause == unknownCause && earlier.hasKnownCause() {
 			r.Aftermath = true
 		}
 	}
@@ -115,7 +116,12 @@ func (r *Record) inherit(continued []*Record, now time.Time) {
 // keepsCause reports whether a record shows no other cause than one that it continues.
 func (r *Record) keepsCause(earlier *Record, now time.Time) bool {
 	sameCause := r.repeats(earlier) || r.hasSameCause(earlier)
-	if sameCause && !earlier.Aftermath || !earlier.hasKnownCause() {
+	if sameCause && (!earlier.Aftermath || earlier.isLoneEffect()) || !earlier.hasKnownCause() {
+		return true
+	}
+	// A caller's proxy may report before or after the called one.
+	justBegun := !earlier.Aftermath && now.Sub(earlier.Began) <= changeTime
+	if justBegun && r.explains(earlier) || r.Item.Cause != unknownCause && earlier.explains(r) {
 		return true
 	}
 	// Callers report failed calls for a minute after the failing tasks have stopped, and only those knew the cause.
