@@ -165,8 +165,13 @@ func graphsSurviveRestart(t *testing.T, c *cluster.Cluster) {
 		t.Fatalf("%s has no traffic history until %v", a.Name, latest)
 		return time.Time{}
 	}
+	var first time.Time
+	for _, s := range c.Servers { // Each begins with the first minute for which it has run.
+		if minute := awaitMinute(s, time.Now().Add(time.Hour)); minute.After(first) {
+			first = minute
+		}
+	}
 	leader := currentLeader(t, c)
-	first := awaitMinute(leader, time.Now().Add(time.Hour))
 	leader.Kill()
 	must(t, leader.Start())
 	for _, s := range c.Servers {

@@ -106,6 +106,8 @@ func (e Graph) RecordTraffic(ctx context.Context, known *Calls, copyOthers func(
 		}
 	})
 
+	started := e.Time()
+	var earlier serverCounts
 	for {
 		now := e.Time()
 		if !backoff.For(ctx, now.Truncate(time.Minute).Add(time.Minute+recordDelay).Sub(now)) {
@@ -114,6 +116,12 @@ func (e Graph) RecordTraffic(ctx context.Context, known *Calls, copyOthers func(
 		now = e.Time()
 		e.deleteUnwantedPaths(known)
 		responses := known.OfAgents(ctx)
+		// Proxies report to one server each. Without its counts a minute would show a dip, so it stays unknown.
+		lost := now.Sub(started) < time.Minute || earlier.areLost(responses)
+		earlier = countsOfServers(known.Members(), responses)
+		if lost {
+			continue
+		}
 		figures, silent := known.merge(responses)
 		figures = append(figures, judge.LoadBalancerCounts(latestStatuses(responses))...)
 		known.Recorded.Add(now, figures, len(silent) == 0)
