@@ -89,3 +89,13 @@ func TestForms_ConfirmationCoversOnlyShownCalls(t *testing.T) {
 	form = url.Values{"source": {"web"}, "destination": {"api"}, "action": {"deny"}}
 	expectPage(t, s.post("/ui/intention", form), 409, "cannot determine whether", "Not available", "Continue anyway")
 }
+
+func TestCallPage_CallsAfterItWasOpened(t *testing.T) {
+	s := newSite(t)
+	s.logIn(routestest.Management)
+	s.Must("PUT", "/v1/connect/intentions/exact?source=web&destination=api", `{"Action":"allow"}`, nil)
+	page := s.get("/ui/" + webToAPI)
+	expectText(t, page, "This would not have denied any call")
+	s.reportCalls("web", "api", 12, 0)
+	expectText(t, s.post("/ui/"+webToAPI, url.Values{"do": {"deny"}, "shown": {field(t, page, "shown")}}), "web → api 12", "Deny these calls")
+}

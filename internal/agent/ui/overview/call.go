@@ -248,7 +248,7 @@ func (c *callPage) StateText() string { return stateText(c.State, c.Findings) }
 func (c *callPage) NoService() bool { return c.Findings.Has(callstats.NoService) }
 
 // confirmOthers returns an error until the user has confirmed the calls of other services that the form would deny. The page
-// has shown those of its own pair.
+// has shown those of its own pair, unless it had none: they may have begun since, or a server may have lost its counts.
 func confirmOthers(r *frame.Request, source, destination configentry.Service, do string) error {
 	action := map[string]string{"deny": "deny", "remove": "delete"}[do]
 	if action == "" {
@@ -259,7 +259,8 @@ func confirmOthers(r *frame.Request, source, destination configentry.Service, do
 		return err
 	}
 	preview.Calls = slices.DeleteFunc(preview.Calls, func(c traffic.DeniedCall) bool {
-		return serviceID(c.Source) == serviceID(source) && serviceID(c.Destination) == serviceID(destination)
+		isOwn := serviceID(c.Source) == serviceID(source) && serviceID(c.Destination) == serviceID(destination)
+		return isOwn && r.PostForm.Get("shown") != "no-calls"
 	})
 	return preview.Confirm(r)
 }
