@@ -373,7 +373,7 @@ var expectations = []expectation{
 	{row: "POST /internal/connect/sidecar", body: `{}`, answers: sameForAll(`200 {"Reported":false,"Address":""}`)},
 	{row: "POST /internal/acl/people", body: `[]`, answers: sameForAll(`200 true`)},
 	{row: "POST /internal/acl/last-uses", body: `[]`, answers: sameForAll(`200 true`)},
-	{row: "GET /internal/attention", answers: sameForAll(`200 {"Records":`)},
+	{row: "GET /internal/attention", answers: sameForAll(`200 {}`)},
 	{row: "GET /internal/connect/traffic", answers: sameForAll("200 []$")},
 	{row: "GET /internal/connect/traffic/day", answers: sameForAll(`200 {"Codes":`)},
 	{row: "GET /internal/connect/inbound", answers: sameForAll("200 []$")},

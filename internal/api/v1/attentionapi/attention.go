@@ -182,7 +182,7 @@ func (a *API) concerns(ctx context.Context, caller acl.Caller, partition string,
 			c.Items = c.Items[:min(c.Count, maxItems)]
 		}
 		index, err := tx.WatchTables(ws, state.TableChecks, state.TableInstances, state.TableConfigEntries, state.TableCARoots,
-			state.TablePeerings, state.TableNamespaces, state.TablePartitions, state.TableSilences)
+			state.TablePeerings, state.TableNamespaces, state.TablePartitions, state.TableSilences, state.TablePolicies, state.TableRoles)
 		// Tokens are not watched: each login and renewal of a task would compute the findings again.
 		return max(index, tx.LastIndex(state.TableTokens)), err
 	})
