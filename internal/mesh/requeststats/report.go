@@ -1,5 +1,5 @@
 // Package requeststats records the exact statuses of a proxy's requests, and the paths of those that fail. Its counts are only shown:
-// findings and verdicts come from package callstats. See decision 141.
+// alarms and verdicts come from package callstats. See decision 141.
 package requeststats
 
 import (
