@@ -158,9 +158,6 @@ func (v *View) Typed(name, stored string) string {
 	return stored
 }
 
-// Base returns the path of the UI.
-func (r *Request) Base() string { return r.ui.base }
-
 // Datacenter returns the name of the datacenter.
 func (r *Request) Datacenter() string { return r.ui.Datacenter }
 

@@ -47,7 +47,7 @@ func (l *lookup) service(s configentry.Service) *frame.Unknown {
 			return nil
 		}
 		l.searches++
-		return UnknownService(l.r, s)
+		return l.search(s)
 	})
 }
 

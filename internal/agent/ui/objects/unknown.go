@@ -13,6 +13,11 @@ import (
 // UnknownService returns the notice for a service of which nothing is known. It returns nil for a known one, for a wildcard and a
 // peer's service, and if a read fails, as it does if the token may not read the service.
 func UnknownService(r *frame.Request, s configentry.Service) *frame.Unknown {
+	return newLookup(r).search(s)
+}
+
+func (l *lookup) search(s configentry.Service) *frame.Unknown {
+	r := l.r
 	if s.Peer != "" || s.Name == tenancy.Wildcard || s.Namespace == tenancy.Wildcard || s.Name == "" {
 		return nil
 	}
@@ -20,8 +25,11 @@ func UnknownService(r *frame.Request, s configentry.Service) *frame.Unknown {
 	if exists, err := hasTraces(r, s); exists || err != nil {
 		return nil
 	}
-	known, err := readKnown(r, s.Partition)
-	if known[s] || err != nil {
+	known := once(l, "services of "+s.Partition, func() map[configentry.Service]bool {
+		known, _ := readKnown(r, s.Partition) // nil after an error
+		return known
+	})
+	if known == nil || known[s] {
 		return nil
 	}
 

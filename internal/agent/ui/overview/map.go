@@ -249,7 +249,9 @@ func showMap(r *frame.Request) (any, error) {
 		}
 	}
 	m.Causes = m.Causes.Folded()
-	m.Boxes = slices.SortedFunc(maps.Values(m.boxes), func(a, b *box) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	m.Boxes = slices.SortedFunc(maps.Values(m.boxes), func(a, b *box) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
 	if len(m.Boxes) == 0 {
 		if _, complete, err := objects.ReadServices(r, namespace, r.Once()); err == nil && !complete {
 			r.NeedRules(r.ScopeOf(namespace), objects.ReadRules)

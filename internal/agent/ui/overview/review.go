@@ -51,9 +51,6 @@ func showReview(r *frame.Request) (any, error) {
 	return p, err
 }
 
-// ShortName returns the name of a service on this page.
-func (p *reviewPage) ShortName(s configentry.Service) string { return p.r.ShortName(s) }
-
 // FullName returns the name of a service for forms.
 func (*reviewPage) FullName(s configentry.Service) string { return frame.FullName(s) }
 
