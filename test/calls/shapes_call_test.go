@@ -25,6 +25,7 @@ type plan struct {
 	SlowReader bool          `json:",omitzero"` // on both sides
 	Held       holder        `json:",omitzero"` // the call begins first, and waits until all others have ended
 	Wave       int           `json:",omitzero"` // the call begins when those of lower waves have ended
+	After      time.Duration `json:",omitzero"` // and this time has passed
 
 	// Only with gRPC:
 	Deadline time.Duration `json:",omitzero"` // which the application lets pass

@@ -117,8 +117,9 @@ var stages = [][]shape{
 		}},
 	},
 	{
-		{name: "full-backlog", busy: 6500 * time.Millisecond, calls: 3 * smallBacklog, plan: func(_ int, r *rand.Rand) plan {
-			return plan{Upload: r.IntN(kib), Download: r.IntN(kib)}
+		// Some calls come together, and the others one by one, so that each has its own connect timeout.
+		{name: "full-backlog", busy: 6500 * time.Millisecond, calls: 6 * smallBacklog, plan: func(i int, r *rand.Rand) plan {
+			return plan{Upload: r.IntN(kib), Download: r.IntN(kib), After: time.Duration(max(0, i-2*smallBacklog)) * 25 * time.Millisecond}
 		}},
 	},
 	{

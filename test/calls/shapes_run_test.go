@@ -103,6 +103,7 @@ func (b *batch) run() {
 
 func (b *batch) runCall(i int) {
 	c := b.calls[i]
+	<-time.After(c.After)
 	b.results[i] = b.call(c)
 	b.results[i].envoyGaveUp = c.Burst && b.route.from.envoy && c.runs.Load() == 0 && time.Since(b.began) >= envoyConnectTime
 	c.arrived.set()

@@ -25,7 +25,7 @@ type commonKey struct {
 
 	unwritableLog string
 	failureLog    bool
-	sourceChanged bool
+	directState   directState
 }
 
 // commonResources are the resources of all sidecars with the same proxycfg.Common: all except the leaf certificate and
@@ -121,13 +121,13 @@ func (m *Builder) shareCommon(s *proxycfg.Snapshot) *commonResources {
 	}
 	key := commonKey{
 		s.Common.Revision, m.Version, m.Internal, m.ForPeers, m.ForAudit, m.RTOMax, m.Wasm, m.Direct, m.UnwritableLog,
-		m.FailureLog, m.sourceChanged,
+		m.FailureLog, m.directState,
 	}
 	m.common, _ = m.Cache.common.Get(m.refs, key, func(parts *refcache.Refs) (c *commonResources, _ error) {
 		group := &Builder{
 			Version: m.Version, Internal: m.Internal, ForPeers: m.ForPeers, ForAudit: m.ForAudit, Direct: m.Direct,
 			RTOMax: m.RTOMax, Wasm: m.Wasm, UnwritableLog: m.UnwritableLog, FailureLog: m.FailureLog,
-			Cache: m.Cache, refs: parts, commonOnly: true, sourceChanged: m.sourceChanged,
+			Cache: m.Cache, refs: parts, commonOnly: true, directState: m.directState,
 		}
 		ownstack.Run(func() {
 			if c = group.updateEndpoints(s.Common, last); c == nil {

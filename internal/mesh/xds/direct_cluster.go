@@ -27,7 +27,10 @@ func (b *Part) directCluster() error {
 
 // connectsDirectly reports whether the direct cluster has the same effect as the cluster of the local service.
 func (b *Part) connectsDirectly() bool {
+	state, timeout := b.parent.directState, connectTimeout
+	if state.Static {
+		timeout = backlogTimeout
+	}
 	return b.hasDirectCluster() && proxycfg.LocalAddress(&b.Proxy.Proxy) == b.parent.Direct && b.Config.LocalCluster == "" &&
-		b.Config.MaxInboundConnections <= 0 && milliseconds(b.Config.LocalConnectTimeoutMs, connectTimeout) == connectTimeout &&
-		!b.parent.sourceChanged
+		b.Config.MaxInboundConnections <= 0 && milliseconds(b.Config.LocalConnectTimeoutMs, timeout) == timeout && !state.SourceChanged
 }

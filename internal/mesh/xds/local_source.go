@@ -14,12 +14,18 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// noteSource records whether the proxy's source address is no longer that of its direct cluster. Shared resources depend only on that,
-// and not on the address.
+// directState is what a proxy's source address means for its direct cluster. Shared resources depend only on that, and not on the address.
+// The fields are exported for the hash in partKey.
+type directState struct {
+	Static        bool // the cluster is in the bootstrap, with the connect timeout backlogTimeout
+	SourceChanged bool // the proxy's source address is no longer that of the cluster
+}
+
+// noteSource updates the directState.
 func (m *Builder) noteSource(source netip.Addr) {
-	changed := m.Direct.IsValid() && source != m.DirectSource
-	if changed != m.sourceChanged {
-		m.sourceChanged = changed
+	now := directState{Static: m.DirectSource.IsValid(), SourceChanged: m.Direct.IsValid() && source != m.DirectSource}
+	if now != m.directState {
+		m.directState = now
 		m.common = nil // more differs from them than the snapshots show
 	}
 }

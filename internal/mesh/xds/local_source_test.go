@@ -11,6 +11,7 @@ import (
 	tcpproxy "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -126,6 +127,21 @@ func TestDirectCluster_FollowsSource(t *testing.T) {
 	}
 }
 
+func TestDirectCluster_StaticOneWaitsForBacklog(t *testing.T) {
+	for timeout, want := range map[int]string{0: directClusterName, 120000: directClusterName, 5000: rulesPrefix + localApp} {
+		m := &Builder{Internal: true, Direct: appAddress, DirectSource: taskAddress}
+		all, err := m.Build(shop(allowed, withDefaultSource, configured("local_connect_timeout_ms", timeout)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		filter, forward := &core.TypedExtensionConfig{}, &tcpproxy.TcpProxy{}
+		unpack(t, all[Filter][publicListener], filter)
+		if err := filter.TypedConfig.UnmarshalTo(forward); err != nil || forward.GetCluster() != want || forward.MaxConnectAttempts != nil {
+			t.Errorf("with a timeout of %d ms, new connections use %v, %v, want one attempt at %q", timeout, forward, err, want)
+		}
+	}
+}
+
 func TestDirectCluster_SameInBootstrap(t *testing.T) {
 	text, err := envoyconfig.Bootstrap{Admin: appAddress, Direct: appAddress, DirectSource: taskAddress}.JSON()
 	var doc struct {
@@ -141,7 +157,7 @@ func TestDirectCluster_SameInBootstrap(t *testing.T) {
 
 	got, want := &cluster.Cluster{}, &cluster.Cluster{}
 	unpack(t, all[Cluster][directClusterName], want)
-	want.UpstreamBindConfig = bindConfig(t, all[Cluster][localApp])
+	want.UpstreamBindConfig, want.ConnectTimeout = bindConfig(t, all[Cluster][localApp]), durationpb.New(backlogTimeout)
 	if err := protojson.Unmarshal(doc.Static.Clusters[len(doc.Static.Clusters)-1], got); err != nil || !proto.Equal(got, want) {
 		t.Errorf("the bootstrap has %v, %v, want %v", got, err, want)
 	}

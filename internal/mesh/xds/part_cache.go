@@ -46,9 +46,9 @@ type inputs struct {
 	Common   *catalog.Service // for the settings in builder
 	Input    proxycfg.Snapshot
 
-	UnwritableLog string // see Builder.UnwritableLog
-	FailureLog    bool   // see Builder.FailureLog
-	SourceChanged bool   // see Builder.noteSource
+	UnwritableLog string      // see Builder.UnwritableLog
+	FailureLog    bool        // see Builder.FailureLog
+	DirectState   directState // see Builder.noteSource
 }
 
 // cachedPart is a part with its inputs.
@@ -63,7 +63,7 @@ func (b *Part) cached(name string, input proxycfg.Snapshot, make func(*Part) err
 	m := b.parent
 	now := &cachedPart{inputs: inputs{
 		name, b.Version, b.withoutCustom, m.Internal, m.ForPeers, m.ForAudit, m.RTOMax, m.Wasm, m.Direct, b.common, input,
-		m.UnwritableLog, m.FailureLog, m.sourceChanged,
+		m.UnwritableLog, m.FailureLog, m.directState,
 	}}
 	if last := b.parent.previous[name]; last != nil && reflect.DeepEqual(&last.inputs, &now.inputs) {
 		now = last

@@ -105,7 +105,7 @@ type Builder struct {
 	custom            map[string]customConfig // by resource name
 	customText        bool                    // there was custom configuration, valid or not
 	rejected          map[string]string       // rejected custom configuration by part
-	sourceChanged     bool                    // see noteSource
+	directState       directState             // see noteSource
 	sourced           *sourcedClusters        // the last result of withLocalSource; may be nil
 	onlyIPv4          []string                // see rejectedIPv6
 }

@@ -44,8 +44,9 @@ func (b *Part) tcpToCluster(stat, cluster string) *tcpproxy.TcpProxy {
 	}
 }
 
-// waitForBacklog makes a TCP proxy to the local service try for backlogTimeout. The timeout of its cluster cannot rise: open
-// connections would keep the rules of a cluster that is replaced.
+// waitForBacklog makes a TCP proxy to the local service try for up to backlogTimeout. The timeout of a discovered cluster cannot rise: open
+// connections would keep the rules of a cluster that is replaced. A timeout ends an attempt of every connection that waits, so many
+// connections wait less long than one.
 func (b *Part) waitForBacklog(p *tcpproxy.TcpProxy) {
 	if b.Config.LocalConnectTimeoutMs <= 0 && b.Config.LocalCluster == "" && !b.checksRequests() && !b.Version.Before(filterDiscovery) {
 		p.MaxConnectAttempts = wrapperspb.UInt32(uint32(backlogTimeout / connectTimeout))
@@ -55,7 +56,8 @@ func (b *Part) waitForBacklog(p *tcpproxy.TcpProxy) {
 // tcpToLocalService returns the TCP proxy to the result of connectionCluster.
 func (b *Part) tcpToLocalService(stat, cluster string) *tcpproxy.TcpProxy {
 	p := b.tcpToCluster(stat, cluster)
-	if b.connectsDirectly() || !b.separateRules() { // otherwise the internal listener connects
+	// The static cluster waits by itself. Without the direct cluster, the internal listener connects.
+	if b.connectsDirectly() && !b.parent.directState.Static || !b.separateRules() {
 		b.waitForBacklog(p)
 	}
 	return p

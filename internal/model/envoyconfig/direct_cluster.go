@@ -24,6 +24,7 @@ func (b Bootstrap) hasDirectSource() bool { return b.Direct.IsValid() && b.Direc
 
 // directCluster returns the servers' DirectCluster with a source address. Envoy ignores a discovered cluster with the name of a static
 // one, and still discovers its endpoints. So no server of any release can replace it, which would freeze the rules of open connections.
+// Its connect timeout is the default of local_connect_timeout_ms.
 func (b Bootstrap) directCluster() object {
 	bind := object{"source_address": address(netip.AddrPortFrom(b.DirectSource, 0))["socket_address"]}
 	if runtime.GOOS == "linux" {
@@ -32,7 +33,7 @@ func (b Bootstrap) directCluster() object {
 	const unlimited uint32 = math.MaxUint32
 	limits := object{"max_connections": unlimited, "max_pending_requests": unlimited, "max_requests": unlimited, "max_retries": unlimited}
 	return object{
-		"name": DirectCluster, "alt_stat_name": LocalCluster, "type": "EDS", "connect_timeout": "5s",
+		"name": DirectCluster, "alt_stat_name": LocalCluster, "type": "EDS", "connect_timeout": "120s",
 		"eds_cluster_config":   object{"eds_config": object{"ads": object{}, "resource_api_version": "V3"}},
 		"common_lb_config":     object{"healthy_panic_threshold": object{}},
 		"circuit_breakers":     object{"thresholds": []any{limits}},
