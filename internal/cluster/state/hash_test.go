@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,7 +89,7 @@ func TestHash_EveryField(t *testing.T) {
 		seen := map[string]string{string(encodeForHash(row)): "an empty row"}
 		eachChange(reflect.ValueOf(row).Elem(), fmt.Sprintf("%T", row), func(name string) {
 			encoded := string(encodeForHash(row))
-			if m, ok := row.(*Meta); ok && m.Restored != nil {
+			if m, ok := row.(*Meta); ok && m.Restored != nil || strings.HasSuffix(name, "Forecast.Holds") {
 				if seen[encoded] != "an empty row" {
 					t.Errorf("%s changes the hash, which servers of 0.7.0 compare with theirs", name)
 				}

@@ -22,8 +22,8 @@ const (
 // the last call, it changes with the intentions.
 type Forecast struct {
 	Denies Extent // none, some, all, or unknown if calls were not checked against the rules for requests that decide
-	Audit  bool   `json:",omitempty"` // the destination is in audit mode
-	Holds  bool   `json:",omitempty"` // an exact denial decides, which holds despite audit mode
+	Audit  bool   `json:",omitempty"`          // the destination is in audit mode
+	Holds  bool   `json:",omitempty" hash:"-"` // an exact denial decides, which holds despite audit mode
 	// Checked are the requests that the destination's proxy has checked against the current rules for requests, and Denied those
 	// of them that the rules deny.
 	Checked, Denied uint64 `json:",omitempty"`
