@@ -43,6 +43,9 @@ const (
 	renderInterval = time.Second // minimum time between two updates of a page
 	sharedLifetime = time.Minute // time after which the content of a page that nobody has open is removed
 	maxSharedPages = 100         // anybody who may log in can open any number of addresses
+
+	// maxSharedAge covers a browser's pause between two polls. Older content could replace newer figures, which have no index.
+	maxSharedAge = 2 * renderInterval
 )
 
 // permissionsHeader of /v1/acl/token/self is equal for tokens with the same permissions.
@@ -77,7 +80,7 @@ func (s *sharedPages) update(r *Request, key sharedKey, render func() (*sharedCo
 	for {
 		s.mu.Lock()
 		p := s.page(key)
-		if p.content != nil && p.content.index > r.since {
+		if p.content != nil && p.content.index > r.since && time.Since(p.rendered) < maxSharedAge {
 			defer s.mu.Unlock()
 			return p.content, nil
 		}

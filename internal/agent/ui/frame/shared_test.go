@@ -34,3 +34,27 @@ func TestSharedPages_Removed(t *testing.T) {
 		}
 	})
 }
+
+// A new page can have a lower index than its updates, which follow more reads. Its figures are newer all the same.
+func TestSharedPages_OldContentReplacesNoNewPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sharedPages{}
+		update := func(current string) string {
+			r := &Request{Request: httptest.NewRequest("GET", "/", nil), since: 1}
+			got, err := s.update(r, sharedKey{}, func() (*sharedContent, error) { return &sharedContent{[]byte(current), 2}, nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(got.html)
+		}
+		update("100%")
+		time.Sleep(renderInterval)
+		if got := update("99%"); got != "100%" {
+			t.Errorf("a browser that has paused during an update gets %q, want that update", got)
+		}
+		time.Sleep(sharedLifetime / 2)
+		if got := update("70%"); got != "70%" {
+			t.Errorf("a page that is opened later gets %q, want the current figure", got)
+		}
+	})
+}
