@@ -67,7 +67,9 @@ func TestMap_ShowsAndChangesCalls(t *testing.T) {
 	expectPage(t, s.get(call), 200, "Stages of a call", "Where allowed calls go now",
 		"Calls go to the first service below", "it is the destination",
 		"This would have denied 12 calls", "Deny these calls", "Delete the intention")
-	expectPage(t, s.post(call, url.Values{"do": {"deny"}}), 303)
+	confirmed := field(t, s.post(call, url.Values{"do": {"deny"}}), "confirmed")
+	s.expectAllowed("web", "api", true)
+	expectPage(t, s.post(call, url.Values{"do": {"deny"}, "confirmed": {confirmed}}), 303)
 	expectCall(t, s.get("/ui/map"), "web", "api", ">denied<")
 	expectPage(t, s.post(call, url.Values{"do": {"remove"}}), 303)
 	expectPage(t, s.post(call, url.Values{"do": {"burn"}}), 400, "did not specify whether to allow, deny or delete")

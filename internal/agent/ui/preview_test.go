@@ -97,5 +97,5 @@ func TestCallPage_CallsAfterItWasOpened(t *testing.T) {
 	page := s.get("/ui/" + webToAPI)
 	expectText(t, page, "This would not have denied any call")
 	s.reportCalls("web", "api", 12, 0)
-	expectText(t, s.post("/ui/"+webToAPI, url.Values{"do": {"deny"}, "shown": {field(t, page, "shown")}}), "web → api 12", "Deny these calls")
+	expectText(t, s.post("/ui/"+webToAPI, url.Values{"do": {"deny"}}), "web → api 12", "Deny these calls")
 }

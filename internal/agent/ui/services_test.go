@@ -41,8 +41,8 @@ func TestServices_Filter(t *testing.T) {
 	s.Must("PUT", "/v1/namespace", `{"Name":"blue"}`, nil)
 	s.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.0.0.1","Service":{"Service":"painter","Namespace":"blue","Tags":["<b>"]}}`, nil)
 	for query, want := range map[string]string{
-		"tag=team-3": "3 selected", "tag=team-3&find=accounts-01": "1 of 3 selected", "health=passing": "31 " +
-			"selected", "all=yes": "32 total",
+		"tag=team-3": "3 selected", "tag=team-3&find=accounts-01": "1 of 3 selected", "health=passing": "30 selected",
+		"all=yes":             "32 total",
 		"all=yes&tag=%3Cb%3E": `<a href="/ui/service?name=painter&amp;ns=blue&amp;partition=default">blue/painter</a>`, "ns=blue": "1 total",
 		"health=nonsense": "No service matches.",
 	} {

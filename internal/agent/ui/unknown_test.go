@@ -19,7 +19,7 @@ func TestPages_UnknownService(t *testing.T) {
 		"review?name=apii":        "No service named apii is known. Did you mean api ?",
 		"map?service=apii":        "No service named apii is known. Did you mean api ?",
 		"service?name=web":        "No service named web is known. Did you mean team-1/web ?",
-		"service?name=team-1/web": "Did you mean team-1/web ?",
+		"service?name=team-1/web": "Did you mean web in the namespace team-1 ?",
 		"service?name=zzz":        "No service named zzz is known.",
 
 		"call?source=shop/default/web&destination=shop/default/api": "No service named web is known. Did you mean team-1/web ?",

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -45,9 +46,13 @@ func servicesNamed(r *frame.Request, text string) (found []*ServiceSummary, err 
 	for n, partition := range partitions {
 		q := r.Once()
 		q.Partition = partition
-		all, _, err := ReadServices(r, tenancy.Wildcard, q)
+		all, complete, err := ReadServices(r, tenancy.Wildcard, q)
 		if err != nil && n == 0 { // the other one may be any text
 			return nil, err
+		}
+		if n == 0 && complete {
+			calls, _ := traffic.ReadFindings(r) // the search works without them
+			all = WithAbsent(all, calls, partition, tenancy.Wildcard)
 		}
 		found = append(found, slices.DeleteFunc(all, func(s *ServiceSummary) bool { return !hasText(s.searchText(text), text) })...)
 	}

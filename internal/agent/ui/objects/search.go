@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/model/revocation"
 )
 
 // searchPage is the data of search.html.
@@ -43,7 +44,7 @@ func searchers() []searcher {
 	all := []searcher{
 		{"Services", searchServices, true}, {"Instances", searchInstances, true}, intentions.searcher(),
 		{"Nodes", searchNodes, false}, {"Peers", searchPeers, false}, {"Keys", searchKeys, true},
-		{"Findings", searchFindings, true},
+		{"Revocations", searchRevocations, false}, {"Findings", searchFindings, true},
 	}
 	for _, k := range formKinds() {
 		all = append(all, k.searcher())
@@ -107,6 +108,15 @@ func searchPeers(r *frame.Request, _ string) (found []searchResult, err error) {
 	_, err = r.Client.Raw().Query("/v1/peerings", &all, frame.NeedsLeader(r.Once()))
 	for _, p := range all {
 		found = append(found, searchResult{Name: p.Name, Link: r.Link("peering", "name", p.Name)})
+	}
+	return found, err
+}
+
+func searchRevocations(r *frame.Request, _ string) (found []searchResult, err error) {
+	var list revocation.List
+	_, err = r.Client.Raw().Query(revocation.Path, &list, frame.NeedsLeader(r.Once()))
+	for _, record := range list.Records {
+		found = append(found, searchResult{Name: record.Subject(), Link: r.Link("revocations")})
 	}
 	return found, err
 }

@@ -171,7 +171,7 @@ func (p *servicePage) readCalls() (err error) {
 	total := []callstats.ServiceTraffic{p.Details.Total}
 	p.Details.Problems.CatchUpServices(total) // the callers may report some seconds after the tasks
 	if p.total = total[0].Traffic; p.total.Seconds > 0 {
-		p.Figures = traffic.FiguresOf(p.total).Rated(total[0].Health)
+		p.Figures = traffic.FiguresOf(p.total).Rated(total[0].Health).Beside(p.Details.Problems.About(p.key()))
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // serviceList is the data of services.html.
@@ -44,14 +45,13 @@ func showServices(r *frame.Request) (any, error) {
 		r.NeedRules(r.ScopeOf(namespace), ReadRules)
 	}
 	l.LacksNodes = l.Hidden && len(all) == 0 && LacksNodes(r, namespace)
-	addCalls(r, all)
+	all = addCalls(r, all, cmp.Or(namespace, tenancy.DefaultName), complete)
 	tags := map[string]bool{}
 	all = slices.DeleteFunc(all, func(s *ServiceSummary) bool {
 		for _, tag := range s.Tags {
 			tags[tag] = true
 		}
-		return l.Health != "" && s.counts()[l.Health] == 0 && s.Findings.Status() != l.Health ||
-			l.Tag != "" && !slices.Contains(s.Tags, l.Tag)
+		return l.Health != "" && s.Status() != l.Health || l.Tag != "" && !slices.Contains(s.Tags, l.Tag)
 	})
 	l.Tags = slices.Sorted(maps.Keys(tags))
 	l.Tags = l.Tags[:min(maxTags, len(l.Tags))]
@@ -71,8 +71,8 @@ func showServices(r *frame.Request) (any, error) {
 	return l, nil
 }
 
-// addCalls adds figures, findings and modes to services. The list works without them.
-func addCalls(r *frame.Request, all []*ServiceSummary) {
+// addCalls adds figures, findings and modes to the services of a namespace, and the absent ones. The list works without them.
+func addCalls(r *frame.Request, all []*ServiceSummary, namespace string, complete bool) []*ServiceSummary {
 	var reads sync.WaitGroup
 	var findings traffic.Findings
 	var problems traffic.Problems
@@ -81,16 +81,20 @@ func addCalls(r *frame.Request, all []*ServiceSummary) {
 	modes, _ := traffic.ReadModes(r, r.Once())
 	silenced := ReadSilenced(r)
 	reads.Wait()
+	if complete {
+		all = WithAbsent(all, findings, r.Partition(), namespace)
+	}
 	AddFindings(r, all, findings, problems)
 	findings.CatchUpServices(sums.Services)
 	figures := sums.Figures()
 	for _, s := range all {
 		key := s.Service().Folded()
-		s.Figures, s.Audit, s.Mark = figures[key], modes.Audits(key), silenced.Mark(key, s.Findings)
+		s.Figures, s.Audit, s.Mark = figures[key].Beside(s.Findings), modes.Audits(key), silenced.Mark(key, s.Findings)
 		if s.IsCallable() {
 			s.Figures.Success = cmp.Or(s.Figures.Success, string(callstats.NotMeasured))
 		}
 	}
+	return all
 }
 
 // rank orders services by health: first those without a healthy instance, then by their Status.

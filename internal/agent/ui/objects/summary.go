@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -68,6 +69,24 @@ func SumHealth(all []*ServiceSummary) (instances, services Health) {
 		byService[s.Status()]++
 	}
 	return HealthOf(byInstance), HealthOf(byService)
+}
+
+// WithAbsent adds to the services of a namespace, or of any ("*"), those whose calls fail because their last instance is gone. all has
+// to be complete: a service whose instances the token may not read is not absent.
+func WithAbsent(all []*ServiceSummary, calls traffic.Findings, partition, namespace string) []*ServiceSummary {
+	listed := map[configentry.Service]bool{}
+	for _, s := range all {
+		listed[s.Service().Folded()] = true
+	}
+	for _, f := range calls {
+		s := traffic.KeyOf(f.Service)
+		isInScope := s.Peer == "" && s.Partition == partition && (namespace == tenancy.Wildcard || s.Namespace == namespace)
+		if f.Cause == string(callstats.NoInstance) && isInScope && !listed[s] {
+			listed[s] = true
+			all = append(all, &ServiceSummary{Name: s.Name, Namespace: s.Namespace, Partition: s.Partition, Mesh: true})
+		}
+	}
+	return all
 }
 
 // AddFindings adds to each service the findings about it.

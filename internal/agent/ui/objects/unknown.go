@@ -41,7 +41,11 @@ func (l *lookup) search(s configentry.Service) *frame.Unknown {
 	wanted := s.Name[strings.LastIndexByte(s.Name, '/')+1:] // a name with its namespace was taken literally
 	all := slices.SortedFunc(maps.Keys(known), configentry.Service.Compare)
 	for _, near := range frame.NearNames(wanted, all, func(s configentry.Service) string { return s.Name }) {
-		u.Near = append(u.Near, frame.NamedLink{Name: r.ShortName(near), Link: r.ServiceLink(page, near)})
+		name := r.ShortName(near)
+		if name == u.Name {
+			name = near.Name + " in the namespace " + near.Namespace
+		}
+		u.Near = append(u.Near, frame.NamedLink{Name: name, Link: r.ServiceLink(page, near)})
 	}
 	return u
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -176,7 +175,11 @@ func showCall(r *frame.Request) (_ any, err error) {
 			if !c.Last.IsZero() {
 				found.Ago = r.Ago(c.Last)
 			}
-			if !found.AnySource() {
+			switch {
+			case found.AnySource():
+			case minute.Requests+minute.Connections == 0 && found.Findings.Has(callstats.Denied): // they have not left their task
+				found.Minute = "only denied calls"
+			default:
 				found.Minute = describeTraffic(minute, !c.Last.IsZero()).Traffic
 			}
 			return found, nil
@@ -247,9 +250,8 @@ func (c *callPage) StateText() string { return stateText(c.State, c.Findings) }
 // NoService reports whether the destination does not exist, so that no intention helps.
 func (c *callPage) NoService() bool { return c.Findings.Has(callstats.NoService) }
 
-// confirmOthers returns an error until the user has confirmed the calls of other services that the form would deny. The page
-// has shown those of its own pair, unless it had none: they may have begun since, or a server may have lost its counts.
-func confirmOthers(r *frame.Request, source, destination configentry.Service, do string) error {
+// confirmDenial returns an error until the user has confirmed the calls that the form would deny.
+func confirmDenial(r *frame.Request, source, destination configentry.Service, do string) error {
 	action := map[string]string{"deny": "deny", "remove": "delete"}[do]
 	if action == "" {
 		return nil
@@ -258,10 +260,6 @@ func confirmOthers(r *frame.Request, source, destination configentry.Service, do
 	if err != nil {
 		return err
 	}
-	preview.Calls = slices.DeleteFunc(preview.Calls, func(c traffic.DeniedCall) bool {
-		isOwn := serviceID(c.Source) == serviceID(source) && serviceID(c.Destination) == serviceID(destination)
-		return isOwn && r.PostForm.Get("shown") != "no-calls"
-	})
 	return preview.Confirm(r)
 }
 
@@ -280,7 +278,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 		write = frame.IfIndex(now.ModifyIndex)
 	}
 	if err == nil {
-		err = confirmOthers(r, source, destination, do)
+		err = confirmDenial(r, source, destination, do)
 	}
 	switch {
 	case err != nil:

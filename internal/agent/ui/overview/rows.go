@@ -28,12 +28,11 @@ type problemRow struct {
 	Path *requesttable.FailingRequest
 	Open bool
 
-	size    uint64              // failed calls in the last minute, at its service or at the one of its effects with the most
+	FailedCalls uint64 // in the last minute; 0 unless they are known to be those of this problem
+
+	size    uint64              // all failed calls in the last minute, at its service or at the one of its effects with the most
 	service configentry.Service // that has these calls
 }
-
-// FailedCalls returns the number of failed calls to show. If the details of the row have one, it is the same.
-func (row *problemRow) FailedCalls() uint64 { return cmp.Or(row.Failed, row.size) }
 
 // HasFigure reports whether a row has the number of a service's failed calls.
 func (p *startPage) HasFigure(s configentry.Service) bool {
@@ -41,7 +40,7 @@ func (p *startPage) HasFigure(s configentry.Service) bool {
 }
 
 // newRows returns a row for each problem: alarms first, then errors before warnings, and then by size. Equal ones keep their order.
-func newRows(kinds []*problems, calls []callstats.ServiceTraffic) (rows []*problemRow) {
+func newRows(kinds []*problems, calls []callstats.ServiceTraffic, findings traffic.Findings) (rows []*problemRow) {
 	failed := map[configentry.Service]uint64{}
 	for i := range calls {
 		failed[calls[i].Folded()] = calls[i].Errors + calls[i].Waiting
@@ -59,13 +58,39 @@ func newRows(kinds []*problems, calls []callstats.ServiceTraffic) (rows []*probl
 		}
 	}
 
+	problemsOf := map[configentry.Service]int{}
+	for _, row := range rows {
+		problemsOf[row.service.Folded()]++
+	}
+	for _, row := range rows {
+		row.FailedCalls = row.ownFailures(findings)
+		isOwnCalls := traffic.IsAboutCalls(&row.Finding) && row.service.Folded() == row.Service().Folded()
+		if row.FailedCalls == 0 && !isOwnCalls && problemsOf[row.service.Folded()] == 1 {
+			row.FailedCalls = row.size
+		}
+	}
+
 	slices.SortStableFunc(rows, func(a, b *problemRow) int {
-		return cmp.Or(a.rank()-b.rank(), cmp.Compare(b.FailedCalls(), a.FailedCalls()))
+		return cmp.Or(a.rank()-b.rank(), cmp.Compare(cmp.Or(b.FailedCalls, b.size), cmp.Or(a.FailedCalls, a.size)))
 	})
 	for _, row := range rows {
 		row.Open = len(rows) <= openRows
 	}
 	return rows
+}
+
+// ownFailures returns the failed calls that the details of a row name, and those of the other callers that share its problem.
+func (row *problemRow) ownFailures(findings traffic.Findings) uint64 {
+	n, problem := row.Failed, finding.Problem{Cause: row.Finding}
+	if n == 0 {
+		return 0
+	}
+	for _, f := range findings {
+		if problem.SharedWith(&f.Finding) && traffic.KeyOf(f.Source) != traffic.KeyOf(row.Source) {
+			n += f.Failed
+		}
+	}
+	return n
 }
 
 // calledServices returns the services whose calls fail because of a problem.

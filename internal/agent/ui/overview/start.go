@@ -146,12 +146,19 @@ func (s *services) read(r *frame.Request, q *api.QueryOptions) error {
 	}
 	s.all, s.Complete = all, complete
 	s.LacksNodes = !complete && len(all) == 0 && objects.LacksNodes(r, "*")
-	for _, one := range all {
+	return nil
+}
+
+func (s *services) addFindings(r *frame.Request, calls traffic.Findings, problems traffic.Problems) {
+	if s.Complete {
+		s.all = objects.WithAbsent(s.all, calls, r.Partition(), tenancy.Wildcard)
+	}
+	objects.AddFindings(r, s.all, calls, problems)
+	for _, one := range s.all {
 		if one.Failing() {
 			s.Down = append(s.Down, one)
 		}
 	}
-	return nil
 }
 
 // expirations is what expires next, as returned by /v1/operator/expirations.
@@ -259,7 +266,7 @@ func showStart(r *frame.Request) (any, error) {
 			return nil, err
 		}
 	}
-	objects.AddFindings(r, p.Services.all, findings, p.allProblems())
+	p.Services.addFindings(r, findings, p.allProblems())
 	p.Requests.catchUp(p.callFindings(findings))
 	p.Services.Instances, p.Services.Services = objects.SumHealth(p.Services.all)
 	p.Measured = measure(p.Services.all, p.Requests.Services)
@@ -269,7 +276,7 @@ func showStart(r *frame.Request) (any, error) {
 	if p.NoProblems != "" {
 		p.addStaleProblems(r, findings)
 	}
-	p.rows = newRows(p.Problems, p.Requests.Services)
+	p.rows = newRows(p.Problems, p.Requests.Services, findings)
 	addPaths(r, p.rows)
 	switch {
 	case len(p.Requests.Silent) > 0:

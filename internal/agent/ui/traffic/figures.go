@@ -85,6 +85,14 @@ func (f Figures) Rated(h callstats.Health) Figures {
 	return f
 }
 
+// Beside returns the figures of a service with some findings. A denied call that stays in its task is in no figure.
+func (f Figures) Beside(findings Findings) Figures {
+	if f.Success == "100%" && findings.Has(callstats.Denied) {
+		f.Success, f.Status = "100% of allowed calls", "none"
+	}
+	return f
+}
+
 // FiguresOf formats t.
 func FiguresOf(t callstats.Traffic) (f Figures) {
 	if t.Seconds == 0 {
