@@ -38,8 +38,7 @@ func TestServices_ListsOneWithoutInstances(t *testing.T) {
 	expectText(t, s.get("/ui/services?ns=team"), "no services")
 }
 
-// The overview counts each service once, by its worst status, and links to that list.
-func TestServices_FilterByWorstStatus(t *testing.T) {
+func TestServices_FailingOneIsNotPassing(t *testing.T) {
 	s := newSite(t)
 	s.logIn(routestest.Management)
 	s.beginOutage(41)

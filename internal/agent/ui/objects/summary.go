@@ -50,6 +50,14 @@ func (s *ServiceSummary) Status() string {
 	return ""
 }
 
+// has reports whether an instance or a finding has a status. A service is passing only if all of it is.
+func (s *ServiceSummary) has(status string) bool {
+	if status == api.HealthPassing {
+		return s.Status() == status
+	}
+	return s.counts()[status] > 0 || s.Findings.Status() == status
+}
+
 // Failing reports whether the service has no instance that receives requests.
 func (s *ServiceSummary) Failing() bool { return s.Passing+s.Warning == 0 }
 
