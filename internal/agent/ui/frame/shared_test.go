@@ -48,11 +48,11 @@ func TestSharedPages_OldContentReplacesNoNewPage(t *testing.T) {
 			return string(got.html)
 		}
 		update("100%")
-		time.Sleep(renderInterval)
+		time.Sleep(renderInterval) // advances the clock of synctest
 		if got := update("99%"); got != "100%" {
 			t.Errorf("a browser that has paused during an update gets %q, want that update", got)
 		}
-		time.Sleep(sharedLifetime / 2)
+		time.Sleep(sharedLifetime / 2) // advances the clock of synctest
 		if got := update("70%"); got != "70%" {
 			t.Errorf("a page that is opened later gets %q, want the current figure", got)
 		}

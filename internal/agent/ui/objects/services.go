@@ -51,7 +51,7 @@ func showServices(r *frame.Request) (any, error) {
 		for _, tag := range s.Tags {
 			tags[tag] = true
 		}
-		return l.Health != "" && !s.has(l.Health) || l.Tag != "" && !slices.Contains(s.Tags, l.Tag)
+		return l.Health != "" && !s.matches(l.Health) || l.Tag != "" && !slices.Contains(s.Tags, l.Tag)
 	})
 	l.Tags = slices.Sorted(maps.Keys(tags))
 	l.Tags = l.Tags[:min(maxTags, len(l.Tags))]

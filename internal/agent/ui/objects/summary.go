@@ -41,21 +41,22 @@ func (s *ServiceSummary) counts() map[string]int {
 
 // Status returns the worst status of the instances and of the findings.
 func (s *ServiceSummary) Status() string {
-	counts := s.counts()
 	for _, status := range statuses {
-		if counts[status] > 0 || s.Findings.Status() == status {
+		if s.has(status) {
 			return status
 		}
 	}
 	return ""
 }
 
-// has reports whether an instance or a finding has a status. A service is passing only if all of it is.
+// has reports whether an instance or a finding has a status.
 func (s *ServiceSummary) has(status string) bool {
-	if status == api.HealthPassing {
-		return s.Status() == status
-	}
 	return s.counts()[status] > 0 || s.Findings.Status() == status
+}
+
+// matches reports whether the filter for a status selects the service. It is passing only if all of it is.
+func (s *ServiceSummary) matches(status string) bool {
+	return s.has(status) && (status != api.HealthPassing || s.Status() == status)
 }
 
 // Failing reports whether the service has no instance that receives requests.

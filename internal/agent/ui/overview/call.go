@@ -171,8 +171,7 @@ func showCall(r *frame.Request) (_ any, err error) {
 			}
 			if c.Last.IsZero() {
 				found.Unknown = []*frame.Unknown{objects.UnknownService(r, source), objects.UnknownService(r, destination)}
-			}
-			if !c.Last.IsZero() {
+			} else {
 				found.Ago = r.Ago(c.Last)
 			}
 			switch {

@@ -63,6 +63,7 @@ func newRows(kinds []*problems, calls []callstats.ServiceTraffic, findings traff
 		problemsOf[row.service.Folded()]++
 	}
 	for _, row := range rows {
+		row.Open = len(rows) <= openRows
 		row.FailedCalls = row.ownFailures(findings)
 		isOwnCalls := traffic.IsAboutCalls(&row.Finding) && row.service.Folded() == row.Service().Folded()
 		if row.FailedCalls == 0 && !isOwnCalls && problemsOf[row.service.Folded()] == 1 {
@@ -73,9 +74,6 @@ func newRows(kinds []*problems, calls []callstats.ServiceTraffic, findings traff
 	slices.SortStableFunc(rows, func(a, b *problemRow) int {
 		return cmp.Or(a.rank()-b.rank(), cmp.Compare(cmp.Or(b.FailedCalls, b.size), cmp.Or(a.FailedCalls, a.size)))
 	})
-	for _, row := range rows {
-		row.Open = len(rows) <= openRows
-	}
 	return rows
 }
 
