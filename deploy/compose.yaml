@@ -12,7 +12,7 @@
 # empty one, and docker compose port prints it.
 
 x-lictor: &lictor
-  image: consul:${VERSION:-0.7.0}
+  image: consul:${VERSION:-0.8.0}
   volumes: ["shared:/shared:ro"]
   healthcheck: {interval: 2s}
 

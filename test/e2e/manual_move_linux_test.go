@@ -36,7 +36,7 @@ const oldAddress = "127.0.0.93"
 // pipelineSettings stands in for the output of the module control-plane, which the page's first block passes on.
 const pipelineSettings = `{"kind": "sidecar", "server_addr": "https://server.lictor.internal:8501", "server_id": "SERVER-ID",
 	"https_ca_secret": "arn:aws:secretsmanager:us-west-2:123456789012:secret:lictor-ca-cert-AbC123",
-	"consul_ecs_image": "123456789012.dkr.ecr.us-west-2.amazonaws.com/consul-ecs:0.7.0",
+	"consul_ecs_image": "123456789012.dkr.ecr.us-west-2.amazonaws.com/consul-ecs:0.8.0",
 	"name_ports": [], "sidecar_log_group": "/ecs/lictor/tasks", "region": "us-west-2"}`
 
 // Output that the page relies on, but does not show.

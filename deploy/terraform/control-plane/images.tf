@@ -13,12 +13,12 @@ variable "image_registry" {
 variable "image_tag" {
   description = "Tag of the images. Defaults to the module's release."
   type        = string
-  default     = "0.7.0"
+  default     = "0.8.0"
   nullable    = false
 
   validation {
     condition     = can(regex("^\\w[\\w.-]{0,127}$", var.image_tag))
-    error_message = "image_tag must be only the tag, such as 0.7.0. For a whole name or a digest, set consul_image and consul_ecs_image."
+    error_message = "image_tag must be only the tag, such as 0.8.0. For a whole name or a digest, set consul_image and consul_ecs_image."
   }
 }
 

@@ -1,7 +1,7 @@
 variable "release" {
   description = "Image tag, as printed by lictor publish."
   type        = string
-  default     = "0.7.0"
+  default     = "0.8.0"
 }
 
 variable "cluster" {

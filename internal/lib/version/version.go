@@ -13,7 +13,7 @@ const (
 	// Consul is the version of Consul that is reported to clients and scripts.
 	Consul = "1.16.0"
 	// Lictor is the version of this program.
-	Lictor = "0.7.0"
+	Lictor = "0.8.0"
 	// Oldest is the oldest release whose programs work with this one: the previous release.
 	Oldest = "0.7.0"
 	// Untagged is the version of agents that do not gossip theirs: every release before 0.2.0 called itself so.

@@ -386,7 +386,7 @@ provider "aws" {
             registered = ecs.describe_task_definition(taskDefinition=service["taskDefinition"], include=["TAGS"])
             terraforms = registered["taskDefinition"]
             flags = [
-                "-server-addr=https://server.%s.internal:8501" % name, "-https-ca-secret=" + self.secrets[name + "-ca-cert"], "-consul-ecs-image=" + IMAGES + "consul-ecs:0.7.0",
+                "-server-addr=https://server.%s.internal:8501" % name, "-https-ca-secret=" + self.secrets[name + "-ca-cert"], "-consul-ecs-image=" + IMAGES + "consul-ecs:0.8.0",
                 "-log-group=/ecs/" + name + "/tasks", "-region=" + REGION, "-execution-role=" + terraforms["executionRoleArn"], "-task-role=" + terraforms["taskRoleArn"]]
             if upstreams is None:
                 environment = terraforms["containerDefinitions"][0]["environment"]
@@ -401,7 +401,7 @@ provider "aws" {
                 assert statements == [{"Effect": "Allow", "Action": ["iam:GetRole"], "Resource": [role["Arn"]]}], statements
                 flags += ["-server-id=lictor.%s.123456789012.lictor" % ecs.meta.region_name, "-service=" + demo, "-sidecar-log-group=/ecs/lictor/tasks"]
                 application = {
-                    "name": demo, "image": IMAGES + "lictor:0.7.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
+                    "name": demo, "image": IMAGES + "lictor:0.8.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
                     "command": ["-name", demo, "-upstream", "api=127.0.0.1:1234", "127.0.0.1:9090"],
                     "healthCheck": {"command": ["CMD", "consul-ecs", "net-dial", "127.0.0.1:9090"], "interval": 10, "timeout": 5, "retries": 3}}
                 text = self.run("lictor", "task-definition", "-kind=sidecar", "-proxy=envoy", *flags, *upstreams, "-", given=json.dumps({
