@@ -243,7 +243,7 @@ func (a *awsAccount) destroy(ctx context.Context) error {
 	}
 	if err := checkOwnState(a.exampleDir(), a.record.Name); err != nil {
 		return fmt.Errorf("nothing was destroyed: %w\nDo not run terraform destroy there. What is left of %s costs money: "+
-			"see Cleanup in docs/start/acceptance.md", err, a.record.Name)
+			"see Cleanup in deploy/acceptance/README.md", err, a.record.Name)
 	}
 
 	fmt.Fprintf(a.out, "Destroying %s.\n", a.record.Name)

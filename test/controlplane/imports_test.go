@@ -20,7 +20,7 @@ import (
 )
 
 // BenchmarkImports imports 5,000 objects into three managed servers whose uploads take 150 ms. Each import has to take less than a
-// minute. Run it with -benchtime 1x.
+// minute. Run it with -tags ci -benchtime 1x. On two shared cores, consul kv import took 17 s and lictor import consul 27 s.
 func BenchmarkImports(b *testing.B) {
 	s := controlplane.New(b, controlplane.Options{}).NewService("mesh")
 	s.Create(3)

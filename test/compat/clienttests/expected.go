@@ -73,7 +73,7 @@ func (g group) matching(names *regexp.Regexp) group {
 	return g
 }
 
-// page returns docs/reference/compatibility.md.
+// page returns test/compat/README.md.
 func page(groups []group) string {
 	var out strings.Builder
 	out.WriteString(pageHead)

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/compatibility.md")
+var update = flag.Bool("update", false, "rewrite test/compat/README.md")
 
 func TestPage_UpToDate(t *testing.T) {
 	groups, err := parseExpected(expectedText)
 	if err != nil {
 		t.Fatal(err)
 	}
-	const path = "../../../docs/reference/compatibility.md"
+	const path = "../README.md"
 	want := page(groups)
 	if *update {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
@@ -27,7 +27,7 @@ func TestPage_UpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/reference/compatibility.md is not what expected.txt says: go test ./test/compat/clienttests -update")
+		t.Error("test/compat/README.md is not what expected.txt says: go test ./test/compat/clienttests -update")
 	}
 }
 

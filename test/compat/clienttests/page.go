@@ -34,9 +34,7 @@ const pageTail = `
 | Debian's python3-consul 0.7.1 | keys, sessions, locks, registration, health, catalog, blocking queries | passes, except writes by GET |
 | the command line of Consul 1.7.3 | keys, locks, services, intentions, ACLs, events, watches, raft, snapshots, debug archives, in ` + "`test/e2e`" + ` | passes |
 | Terraform's provider ` + "`hashicorp/consul`" + ` 2.23.0 | every resource and data source but those for other datacenters, licenses, network segments and the experimental resource API: applied, without a difference afterwards, changed, destroyed, in ` + "`.ci/terraform`" + ` | passes |
-| the server of Consul 1.7.3 | its data and its services [move to ours](../start/from-consul.md#the-move), under calls | passes |
-
-Terraform's provider [drops the fields that it does not know](../mesh/mesh.md#with-terraform).
+| the server of Consul 1.7.3 | its data and its services move to ours, under calls | passes |
 
 The Python client dates from 2017. It updates checks and deregisters services with GET, which gets a 405 from Lictor, as from Consul
 since 1.0. It also repeats its token in the bodies of catalog writes, where Lictor ignores it.
@@ -62,6 +60,5 @@ than it needs.
 The module has no tests of roles, binding rules, templated policies, logins and logouts, expanded tokens, and admin partitions. Our
 own tests cover them with the same client: ` + "`internal/api/httpserver`" + `, ` + "`test/compat`" + ` and ` + "`test/e2e`" + `.
 
-Unlike Consul, Lictor responds to an invalid request with a 400, not a 500
-([90](../decisions/0090-reason-codes.md)). None of the module's tests depends on that.
+Unlike Consul, Lictor responds to an invalid request with a 400, not a 500. None of the module's tests depends on that.
 `

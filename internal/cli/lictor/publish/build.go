@@ -18,7 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/version"
 )
 
-// The default sources, each an index with amd64 and arm64. docs/operate/images.md lists them.
+// The default sources, each an index with amd64 and arm64. docs/start/install.md lists them.
 const (
 	baseImage = "registry.k8s.io/build-image/distroless-iptables:v0.9.6" +
 		"@sha256:33f27a340efd1f0a0341bd85755f1752af00b27debaf2f2876a3ef5dcc07f84a"

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// EnvoyImage is the Envoy project's image. docs/operate/images.md names its version.
+// EnvoyImage is the Envoy project's image. docs/start/install.md names its version.
 const EnvoyImage = "docker.io/envoyproxy/envoy:distroless-v1.40.2@sha256:09ca6f2140a61ad8df11779a4a30d52b48433d444466328494f9188c9c35eded"
 
 // Sources are the images that ours are made from. Base is the bottom of an image. BusyBox, Curl and JQ are read only if Base lacks
