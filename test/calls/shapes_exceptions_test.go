@@ -15,7 +15,7 @@ import (
 
 // exception is a difference from a direct call that only Envoy could remove. It applies if either proxy is Envoy.
 type exception struct {
-	heading  string // in docs/reference/http.md
+	heading  string // in docs/mesh/envoy.md
 	protocol string
 	allows   func(p plan, got, want result) bool
 }
@@ -95,11 +95,11 @@ func findException(r route, p plan, got, want result) string {
 
 func TestExceptions_AreDocumented(t *testing.T) {
 	tier.In(t, "ci:calls")
-	page, err := os.ReadFile("../../docs/reference/http.md")
+	page, err := os.ReadFile("../../docs/mesh/envoy.md")
 	harness.Must(t, err)
 	for _, e := range exceptions {
 		if !strings.Contains(string(page), e.heading) {
-			t.Errorf("docs/reference/http.md lacks %q", e.heading)
+			t.Errorf("docs/mesh/envoy.md lacks %q", e.heading)
 		}
 	}
 }

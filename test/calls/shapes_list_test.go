@@ -20,7 +20,7 @@ type shape struct {
 	calls int
 	plan  func(i int, r *rand.Rand) plan
 
-	quarterCalls int // replaces calls if the called task has a quarter of a core; docs/reference/http.md states that bound
+	quarterCalls int // replaces calls if the called task has a quarter of a core; docs/mesh/envoy.md states that bound
 
 	grpc       bool
 	maxStreams uint32        // of a gRPC connection; 0 is no limit

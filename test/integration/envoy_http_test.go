@@ -187,7 +187,7 @@ func ignoresUpgrade(status string) rawCall {
 // manualRows returns the first column of the table in a section of the manual's page on HTTP.
 func manualRows(t *testing.T, heading string) (rows []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/reference/http.md")
+	page, err := os.ReadFile("../../docs/mesh/envoy.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ var guides = map[configentry.Kind]string{
 	configentry.KindServiceAlarm:          "[alarms](../../operate/alarms.md)",
 	configentry.KindServiceDefaults:       "[proxy settings](../proxy-settings.md)",
 	configentry.KindServiceIntentions:     "[intentions](../../mesh/intentions.md)",
-	configentry.KindServiceResolver:       "[routes](../../mesh/routes.md) and [locality](../../mesh/locality.md)",
+	configentry.KindServiceResolver:       "[routes](../../mesh/routes.md)",
 	configentry.KindServiceRouter:         "[routes](../../mesh/routes.md)",
 	configentry.KindServiceSplitter:       "[canary releases](../../mesh/canary.md)",
 	configentry.KindTCPRoute:              "[gateways](../../mesh/gateways.md)",

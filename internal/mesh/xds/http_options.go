@@ -25,7 +25,7 @@ const defaultHeadersCount = 1000
 // notWebSocket matches the protocols in an Upgrade header that do not start with "webs". RE2 has no negation.
 const notWebSocket = `(?i)(?:[^w]|w[^e]|we[^b]|web[^s]).*`
 
-// setHTTPOptions makes a manager change requests and responses as little as is safe. docs/reference/http.md lists what
+// setHTTPOptions makes a manager change requests and responses as little as is safe. docs/mesh/envoy.md lists what
 // still changes.
 func (b *Part) setHTTPOptions(m *manager.HttpConnectionManager) (err error) {
 	if m.Http2ProtocolOptions == nil {
