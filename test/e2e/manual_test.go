@@ -45,7 +45,7 @@ var notTyped = map[string]string{
 	"ecs/cdk.md: a clone, npm and pip":                         ".ci/manual types it",
 	"ecs/cloudformation.md: AWS":                               "moto cannot deploy the template; release:removed-servers types the deletion",
 	"ecs/pipeline.md: AWS":                                     "TestGuide_RunningServices in test/firstday types them",
-	"ecs/scheduled-tasks.md: AWS":                              "TestGuide in test/firstday types it",
+	"ecs/ecs.md: AWS":                                          "TestGuide in test/firstday types it",
 	"ecs/terraform.md: AWS":                                    "TestGuide_RunningServices in test/firstday types it",
 	"ecs/setup-by-hand.md: a registry":                         "the local AWS has no ECR; TestPublish_TagsNeverMove has a fake one",
 	"ecs/setup-by-hand.md: nothing that anybody wants to keep": ".ci/manual types it",

@@ -101,7 +101,7 @@ func (a *account) startSystem(guide page) {
 }
 
 func (a *account) runJob() {
-	start := strings.Replace(a.readPage("ecs/scheduled-tasks.md").block("run-task"), "nightly-report", "refresh", 1)
+	start := strings.Replace(a.readPage("ecs/ecs.md").block("run-task"), "nightly-report", "refresh", 1)
 	arn := a.run("the job starts", strings.TrimSpace(start)+" --query 'tasks[0].taskArn' --output text")
 	harness.Await(a.t, "the job reaches its database", func() error {
 		if log := a.VPC.Logs()[path.Base(strings.TrimSpace(arn))+"-app.log"]; !strings.Contains(log, "refreshed") {

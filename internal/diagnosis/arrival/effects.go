@@ -50,7 +50,7 @@ const (
 const RestartAdvice = "restart a caller that reads /etc/hosts only once, such as nginx, or Netty (Spring's WebClient) without " +
 	"io.netty.hostsFileRefreshInterval; see docs/ecs/names.md#callers-that-need-a-restart"
 
-// These effects stop a plan. docs/reference/names.md lists them.
+// These effects stop a plan. The help of lictor apply sums them up.
 var (
 	noProxy            = stops("%s would lead to %s", deployFirst)
 	losesInstances     = stops("%s would lead to %s", "their calls were observed, so "+deployFirst)

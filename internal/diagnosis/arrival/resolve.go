@@ -101,7 +101,7 @@ func (w *World) Resolve(from *tasknames.Task, at Address) Outcome {
 	return w.follow(from, o, port)
 }
 
-// lookUp returns the outcome as far as the task's hosts file and listeners decide it. See docs/reference/names.md.
+// lookUp returns the outcome as far as the task's hosts file and listeners decide it. See docs/ecs/names.md.
 func (w *World) lookUp(from *tasknames.Task, at Address) (o Outcome) {
 	entries := w.table(from.Service.Scope).Entries(at.Host)
 	if i := slices.IndexFunc(entries, func(n configentry.Name) bool { return n.Port == at.Port }); i >= 0 {

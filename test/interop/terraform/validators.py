@@ -1,4 +1,4 @@
-"""Trivy, Checkov and tflint with their default rules, as in a team's pipeline: docs/ecs/validators.md. Run it with .ci/validators; its
+"""Trivy, Checkov and tflint with their default rules, as in a team's pipeline: docs/ecs/terraform.md. Run it with .ci/validators; its
 arguments are where the validators and Terraform are, and then the checks to run."""
 
 import json
