@@ -55,7 +55,7 @@ func groups() []*group {
 			name: "journey", formerNames: []string{"rollback_behind_alb", "beside_service_connect"},
 			run: wholeJourney, mesh: []string{journeyWeb, journeyStock}, target: oneGroup, tasks: 5, minutes: 50,
 			assumption: "from Service Connect into the mesh and out again, only a bad revision fails calls, and that is rolled back",
-			source:     "docs/operate/move.md",
+			source:     "docs/start/from-service-connect.md",
 		}}},
 		{name: "platform", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: platformChecks()},
 		{name: "tasks", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: taskChecks()},

@@ -184,7 +184,7 @@ func (d *dayTwo) removeMail(t *testing.T) {
 	d.awaitCalls(t, "web", "stock", "stock")
 }
 
-// renameStock takes the steps of docs/operate/move.md for a moved service that keeps its host name.
+// renameStock takes the steps of docs/start/from-service-connect.md for a moved service that keeps its host name.
 func (d *dayTwo) renameStock(t *testing.T) {
 	d.sources["inventory"] = d.sources["stock"]
 	d.speaks["inventory"] = d.speaks["stock"]

@@ -39,7 +39,7 @@ func fortySpecs() (names []string, specs []harness.ServiceSpec) {
 	return names, specs
 }
 
-// Forty services move as lictor doctor -move says. docs/operate/move.md has the counts.
+// Forty services move as lictor doctor -move says. README.md has the counts.
 func TestMove_FortyServices(t *testing.T) {
 	tier.In(t, "release:move-forty")
 	names, specs := fortySpecs()
