@@ -202,7 +202,7 @@ groups:
           max by (consul_destination_service, reason)
           (label_replace(max_over_time(consul_exempt_service[2m]), "consul_destination_service", "$1", "service", "(.+)"))
       - alert: LictorCallsFail
-        # The default rule of the findings. LictorLastingError has the rule of an exempt service: docs/operate/alarms.md.
+        # The default rule of the findings. LictorLastingError has the rule of an exempt service: docs/operate/monitoring.md.
         expr: >-
           ((lictor:failed:5m >= 3) / (lictor:responses:5m + lictor:abandoned:5m) >= 0.05
           or lictor:failed:5m / (lictor:responses:5m + lictor:abandoned:5m) >= 0.25)
@@ -211,7 +211,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests from {{ $labels.consul_source_service }} to {{ $labels.consul_destination_service }} fail"
-          description: "This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/alarms.md"
+          description: "This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/monitoring.md#declare-what-has-failed"
       - alert: LictorNoHealthyInstance
         # A service without any instance was scaled to zero.
         expr: >-
@@ -222,4 +222,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "services call {{ $labels.consul_destination_service }}, whose instances are all unhealthy"
-          description: "For planned maintenance, run lictor silence. See docs/operate/alarms.md"
+          description: "For planned maintenance, run lictor silence. See docs/operate/monitoring.md#silence-a-service"

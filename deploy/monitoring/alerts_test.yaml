@@ -150,7 +150,7 @@ tests:
           - exp_labels: {severity: warning, consul_source_service: web, consul_destination_service: api}
             exp_annotations:
               summary: 10% of the requests from web to api fail
-              description: This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/alarms.md
+              description: This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/monitoring.md#declare-what-has-failed
       - alertname: LictorNoLeader
         eval_time: 30s # too early
         exp_alerts: []

@@ -428,10 +428,10 @@ func documentedActions(t *testing.T) []string {
 	return slices.Compact(all)
 }
 
-// doctorPermissions returns the permissions for lictor doctor in doctor.md.
+// doctorPermissions returns the permissions for lictor doctor in troubleshooting.md.
 func doctorPermissions(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "operate", "doctor.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "operate", "troubleshooting.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func (s *ruleStory) isAffected(at time.Duration) bool {
 	return at >= 0 && at < s.length || s.pause > 0 && at >= s.length+s.pause && at < 2*s.length+s.pause
 }
 
-// predict is the plain rule, as docs/operate/alarms.md words it. It returns when the errors have lasted, or 0 if they never do.
+// predict is the plain rule, as docs/operate/monitoring.md words it. It returns when the errors have lasted, or 0 if they never do.
 // An error lingers for up to a minute, and share scales the affected calls; a story is clear if neither changes the result.
 func (s *ruleStory) predict(lingers time.Duration, share float64) time.Duration {
 	fails := s.status >= 500 && s.status != s.expected || s.status > 0 && s.status == s.failed ||

@@ -41,7 +41,7 @@ func TestFirstCluster(t *testing.T) {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script(t, "ecs/setup-by-hand.md",
 		"server.consul.internal", w.servers[0].addr(),
 		"lictor setup cluster.hcl", "lictor setup -yes cluster.hcl",
-		"curl --retry", strings.TrimSpace(commandsThatNeed(t, "operate/doctor.md", "a cluster with tasks"))+" || true\ncurl --retry",
+		"curl --retry", strings.TrimSpace(commandsThatNeed(t, "operate/troubleshooting.md", "a cluster with tasks"))+" || true\ncurl --retry",
 	))
 	cmd.Dir = dir
 	cmd.Env = append(w.aws.environ(), "AWS_ENDPOINT_URL="+w.aws.URL(), "AWS_ACCESS_KEY_ID="+newAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret,

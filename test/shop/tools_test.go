@@ -20,7 +20,7 @@ const (
 	noticeTime = 35 * time.Second
 	// forgetTime is how long the tools may show a failure: their figures cover a minute.
 	forgetTime = 90 * time.Second
-	// relapseTime is how much longer an error that has returned stays listed as past, by docs/reference/thresholds.md.
+	// relapseTime is how much longer an error that has returned stays listed as past, by docs/operate/monitoring.md.
 	relapseTime = 2 * time.Minute
 )
 

@@ -55,7 +55,8 @@ func (f *Facts) failingNotes(t *Tables) (notes []string) {
 		return []string{"This token may not read paths. Log in as a viewer, or use a token with operator:read."}
 	}
 	if n := f.countSidecars(Sidecar.lacksPaths); n > 0 {
-		notes = append(notes, "Paths are not recorded at "+f.someTasks(n)+". See docs/operate/failing-requests.md for what they need.")
+		notes = append(notes, "Paths are not recorded at "+f.someTasks(n)+
+			". See docs/operate/troubleshooting.md#turn-on-paths for what they need.")
 	}
 	current := slices.ContainsFunc(t.Failing, func(r FailingRequest) bool { return r.Recent > 0 })
 	failed := hasStatus(t.Statuses, StatusCount.Failed)

@@ -58,7 +58,7 @@ type site struct {
 	judged, plain alarmModel // plain counts every abandoned call
 }
 
-// alarmModel follows the plain rule of docs/operate/alarms.md.
+// alarmModel follows the plain rule of docs/operate/monitoring.md.
 type alarmModel struct {
 	first, last time.Duration // of the errors
 	fired       time.Duration // 0 until it has

@@ -178,6 +178,8 @@ var CallerStarved = defineCalls(Definition{
 	Remedy: "check whether the tasks of {service} are short of CPU or memory, and raise that or run more tasks. " +
 		"Otherwise check its deadlines, and the security groups of both sides, which lictor doctor reads",
 	ExplainedBy: atSubject(proxyFails...),
+
+	Threshold: "It takes most of its upstreams and at least three, or two that serve other callers",
 })
 
 // The called proxy knows more than the caller's, so its findings explain those of callers.

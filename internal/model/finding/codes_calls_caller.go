@@ -161,6 +161,10 @@ var (
 		Code: "caller-gets-client-errors", Cause: "client-errors", Symptom: true, Headline: "{service} rejects most requests of {source}",
 		ExplainedBy: slices.Concat(atCalledProxy(AppClientErrors, InvalidJWT, NoJWTKeys, InboundRateLimit), atEitherProxy(proxyDenies...)),
 		What:        atCaller("most responses are client errors or redirects"), Remedy: clientErrorsRemedy,
+
+		Threshold: "At least 10 calls and 90 % get 401, 403 or 429, or 60 % if at most 25 % did before; or other 4xx rise from at most 50 " +
+			"% to 90 %. It is a warning if the statuses are usual for the callers, or are other 4xx that only a gateway gets, from " +
+			"all tasks and in place of no successes",
 	})
 	ClientErrorsRise = defineCaller(Definition{
 		Code: "client-errors-rise", Cause: "client-errors", Severity: Warning, Symptom: true,
@@ -168,11 +172,16 @@ var (
 		ExplainedBy: slices.Concat(atCalledProxy(AppClientErrors, InvalidJWT, NoJWTKeys, InboundRateLimit), atEitherProxy(proxyDenies...)),
 		What:        "Calls from {source} to {service} get client errors, {figures}, compared with {usual} before",
 		Remedy:      clientErrorsRemedy,
+
+		Threshold: "A caller's 4xx reach 10 a minute, 10 %, and four times their usual share. It lasts up to an hour, and is an error if a " +
+			"route changes these requests",
 	})
 	CallsStalled = defineCaller(Definition{
 		Code: "calls-stalled", Cause: "stalled", ExplainedBy: noResponse, Headline: "{source} gets no response from {service}",
 		What: "Calls from {source} to {service} have had no response for over 10 s: {figures}", Remedy: noResponseRemedy,
 		Plural: callersUnanswered,
+
+		Threshold: "The threshold is that of app-stalled",
 	})
 	ResponsesPending = defineCaller(Definition{
 		Code: "responses-pending", Cause: "stalled", Severity: Warning, ExplainedBy: noResponse,
@@ -186,6 +195,8 @@ var (
 		What:   "Calls from {source} to {service} send data on new connections, and no longer receive any: {figures}",
 		Remedy: noResponseRemedy,
 		Plural: callersUnanswered,
+
+		Threshold: "It takes three new TCP connections",
 	})
 	ConnectionsOneWay = defineCaller(Definition{
 		Code: "connections-one-way", Cause: "one-way", Severity: Warning, ExplainedBy: anyCause,

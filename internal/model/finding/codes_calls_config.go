@@ -109,4 +109,6 @@ var GatewayWithoutRoute = defineCalls(Definition{
 	Code: "gateway-without-route", Cause: "no-route", Severity: Warning, Headline: "{service} has no route for most requests",
 	What:   "The gateway {service} responds with 404, since no host or route matches: {unrouted} of {all} requests in the last minute",
 	Remedy: "compare the Host header and the path of the requests with the hosts of its ingress-gateway entry, or with its http-routes",
+
+	Threshold: "It takes most requests, and at least 10",
 })

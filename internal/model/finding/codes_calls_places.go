@@ -9,12 +9,17 @@ var (
 		Code: "tasks-slow", Cause: "slow", Severity: Warning, Headline: "Tasks of {service} are slow",
 		What:   "Calls to {service} are slow in {tasks}: 95% take up to {latency}, compared with {usual}",
 		Remedy: "check the CPU, the memory and the log of these tasks, or replace them",
+
+		Threshold: "In three quarters of these tasks, a quarter of the requests, and at least 10, take over 100 ms and three times the " +
+			"others' 95th percentile",
 	})
 	RevisionSlow = defineCalls(Definition{
 		Code: "revision-slow", Severity: Warning, Headline: "Revision {revision} of {service} is slow",
 		What:   "{details} in revision {previous}",
 		Remedy: "unless the tasks are still warming up, roll back {service} to revision {previous}",
 		Plural: "{headline}",
+
+		Threshold: "The threshold is that of tasks-slow",
 	})
 	RevisionFails = defineCalls(Definition{
 		Code: "revision-fails", Headline: "Revision {revision} of {service} fails",
@@ -33,15 +38,21 @@ var (
 		What: "Calls to the tasks of {services} in zone {name} fail: {symptoms}. " +
 			"Failed calls in the last minute: {figures}, and {elsewhere} in other zones",
 		Remedy: zoneRemedy,
+
+		Threshold: "The threshold is that of revision-fails, for at least two tasks",
 	})
 	ZoneSlow = define(Definition{
 		Code: "zone-slow", Group: "calls", Severity: Warning, Permission: ReadZone, Headline: "Calls to zone {name} are slow",
 		What:   "Calls to the tasks of {services} in zone {name} are slow: 95% take up to {latency}, and {usual} in other zones",
 		Remedy: zoneRemedy,
+
+		Threshold: "The threshold is that of tasks-slow, for at least two tasks",
 	})
 	Consequence = defineCalls(Definition{
 		Code: "consequence", Headline: "{headline} (follows from {origin})",
 		What: "{details}. This follows from a problem of {origin}: {cause}", Remedy: "solve the problem of {origin} first",
+
+		Threshold: "An upstream is the origin if it is slow, or has a finding and accounts for at least half of the failed calls",
 	})
 )
 

@@ -20,5 +20,7 @@ var (
 		Code: "upstream-suspected", Symptom: true, Headline: "{headline}, possibly because of an upstream",
 		What:   "{details}. The mesh does not measure the results of its calls to {upstreams}",
 		Remedy: "check the logs and the limits of these upstreams, in this order. Otherwise {remedy}",
+
+		Threshold: "An upstream with about one new connection for each failed call is named first",
 	})
 )

@@ -8,6 +8,8 @@ var (
 		What:     "{principal} was refused by {method}: {reason}",
 		Remedy:   "remove the cause of the denial",
 		Command:  "consul acl auth-method explain -login-id {name}",
+
+		Threshold: "It lasts for an hour, as a warning after two minutes without another attempt",
 	})
 	IssuerUnreachable = define(Definition{
 		Code: "issuer-unreachable", Group: "issuers", Severity: Error, Permission: ReadACL, Past: true,
@@ -15,6 +17,8 @@ var (
 		What:     "The servers cannot reach {issuer}, so logins with {method} fail: {reason}",
 		Remedy: "check that service's status, its address in the auth method, and the servers' route to it: " +
 			"DNS, security groups, and a NAT gateway or VPC endpoint",
+
+		Threshold: "It lasts until a login succeeds, or for an hour",
 	})
 	IAMFallback = define(Definition{
 		Code: "iam-fallback", Group: "issuers", Severity: Warning, Permission: ReadACL,
@@ -30,6 +34,8 @@ var (
 		Remedy: "if it is still needed, create a token with the same grants and lifetime, give its users the new secret, and delete " +
 			"the old token. One that lasts a week or less is listed here from its start",
 		Command: "consul acl token create -partition {partition} -namespace {namespace} -expires-ttl {lifetime} {grants}",
+
+		Threshold: "It appears 7 days before",
 	})
 	TaskRoleUntrusted = define(Definition{
 		Code: "task-role-untrusted", Group: "task-roles", Severity: Warning, Permission: ReadACL,

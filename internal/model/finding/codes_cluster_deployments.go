@@ -32,6 +32,8 @@ var (
 		Headline: "{revision} of {name} was withdrawn, but not rolled back",
 		What:     withdrawnCounts + ". The deployment has ended with the status \"{status}\", so its tasks get calls again",
 		Remedy:   "deploy {previous} to the ECS service {ecs_service} again. For the next time, check that the controller may stop deployments",
+
+		Threshold: "It lasts for an hour",
 	})
 )
 
@@ -43,6 +45,8 @@ var (
 		What: "{revision} of {name} has rollback, but was not judged: {reason}. {failed} of its {calls} calls failed in a minute, " +
 			"compared with {earlier_failed} of {earlier_calls} in {previous}",
 		Remedy: "check the new revision yourself. docs/reference/deployments.md has what helps for each reason",
+
+		Threshold: "It appears after the trial, except for a first deployment, and ends 15 minutes after the deployment",
 	})
 	DeploymentStale = define(Definition{
 		Code: "deployment-stale", Group: "deployments", Severity: Warning, Permission: ReadService,

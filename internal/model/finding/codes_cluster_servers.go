@@ -48,6 +48,8 @@ var (
 		What:     "Server {name} is unhealthy or lags behind the leader (gossip status: {status})",
 		Remedy:   "check the server's log; if the server is gone for good, remove it from the cluster",
 		Command:  "consul operator autopilot state",
+
+		Threshold: "It appears after 5 s. A server has 30 s to join or leave",
 	})
 	ServerNotVoter = define(Definition{
 		Code: "server-not-voter", Group: "servers", Severity: Warning, Permission: ReadOperator,
@@ -62,6 +64,8 @@ var (
 		What: "Server {name} has failed at {address}, and was removed from the Raft peers. " +
 			"Servers left: {servers}, with a failure tolerance of {tolerance}",
 		Remedy: "check its log, and restart or replace it. If it is not meant to return, remove it with 'consul force-leave'",
+
+		Threshold: "It lasts while the number of servers is even or below bootstrap_expect, for up to reconnect_timeout",
 	})
 	NoFailureTolerance = define(Definition{
 		Code: "no-failure-tolerance", Group: "servers", Severity: Warning, Permission: ReadOperator,
@@ -133,6 +137,8 @@ var (
 		What:     "The root certificate of the mesh CA expires at {time}",
 		Remedy:   "rotate the root certificate (see docs/mesh/certificates.md)",
 		Command:  "consul connect ca set-config -config-file ca.json",
+
+		Threshold: "It appears 30 days before",
 	})
 	RootExpired = define(Definition{
 		Code: "root-expired", Group: "certificates", Severity: Error, Permission: Public,
@@ -147,6 +153,8 @@ var (
 		What:     "This server's certificate {purpose} expires at {time}",
 		Remedy:   "replace the file, and reload",
 		Command:  "consul reload",
+
+		Threshold: "It appears 30 days before",
 	})
 	ServerCertificateExpired = define(Definition{
 		Code: "server-certificate-expired", Group: "certificates", Severity: Error, Permission: ReadOperator,

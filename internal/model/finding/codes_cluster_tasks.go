@@ -156,6 +156,8 @@ var (
 		What:     "{name} {place} has not become healthy yet, so its other instances get the calls: {output}",
 		Remedy:   "wait if the application needs that long to start. Otherwise read the task's log",
 		Plural:   "New tasks of {name} are not healthy yet",
+
+		Threshold: "It appears 2 minutes after the task's start. After 30 minutes the task counts as unhealthy",
 	})
 	MirrorsStale = define(Definition{
 		Code: "mirrors-stale", Group: "checks", Severity: Error, Permission: ReadOperator,
@@ -185,6 +187,8 @@ var (
 			"Tasks that were killed keep their tokens and stay registered",
 		Remedy:  "check that it runs, reaches the servers and has a valid token",
 		Command: "lictor doctor -cluster {cluster}",
+
+		Threshold: "The delay begins after a minute without a report",
 	})
 	ControllerFails = define(Definition{
 		Code: "controller-fails", Group: "controllers", Severity: Error, Permission: ReadACL, Delay: controllerDelay,
@@ -219,6 +223,9 @@ var (
 		Remedy:   "read the end of that task's log",
 		Command:  "lictor doctor -cluster {cluster}",
 		Explains: tasksExit,
+
+		Threshold: "Two tasks within an hour are a warning, as are jobs, and three are an error. It lasts for twice the tasks' lifetime or " +
+			"an hour, also after a rollback",
 	})
 	TasksTurnUnhealthy = define(Definition{
 		Code: "tasks-turn-unhealthy", Group: "deployments", Severity: Error, Permission: ReadACL, Past: true,
@@ -228,5 +235,7 @@ var (
 		Remedy:      "read the end of that task's log, and check the timeout of the container's or the load balancer's health check",
 		Command:     "lictor doctor -cluster {cluster}",
 		ExplainedBy: atTask(InstanceUnhealthy, ApplicationPortClosed, ProxyHangs), Explains: noTaskServes,
+
+		Threshold: "The threshold is that of tasks-keep-exiting",
 	})
 )

@@ -17,7 +17,7 @@ var (
 	SkippedForAWSAccess = defineLocal(Definition{
 		Code: "skipped-for-aws-access", Severity: Skipped, Unknown: true,
 		What:   "The AWS credentials are missing, or lack a permission",
-		Remedy: "use credentials with the permissions in docs/operate/doctor.md",
+		Remedy: "use credentials with the permissions in docs/operate/troubleshooting.md#permissions",
 	})
 	SkippedWithoutServers = defineLocal(Definition{
 		Code: "skipped-without-servers", Severity: Skipped, Unknown: true,
@@ -282,11 +282,15 @@ var (
 		What:     "the local clock is {offset} {direction} {peer}",
 		Remedy:   "synchronize the clock with chrony or the Amazon Time Sync Service",
 		Explains: anywhere(AWSRejectsSignature, PresentedCertificateEarly, CertificateNotYetValid),
+
+		Threshold: "It takes four minutes",
 	})
 	ClockOff = defineLocal(Definition{
 		Code: "clock-off", Severity: Warning,
 		What:   "the local clock is {offset} {direction} {peer}",
 		Remedy: "synchronize the clock with chrony or the Amazon Time Sync Service",
+
+		Threshold: "It takes one minute",
 	})
 	AgentProxySettingInvalid = defineLocal(Definition{
 		Code: "agent-proxy-setting-invalid", Severity: Error,

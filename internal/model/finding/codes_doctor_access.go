@@ -362,6 +362,9 @@ var (
 		Remedy:   LostPolicy,
 		Command:  "aws iam put-role-policy --role-name {role} --policy-name {policy_name} --policy-document {policy}",
 		Explains: slices.Concat(stopsTasks, atSubject(StartSecretDenied, StoppedForOtherReason)),
+
+		Threshold: "Without secretsmanager:GetResourcePolicy the doctor only gives advice. It skips the check if an unknown condition, the " +
+			"organization or a policy of your own on the secret decides",
 	})
 	ExecutionRoleCannotStartSidecar = defineLocal(Definition{
 		Code: "execution-role-cannot-start-sidecar", Severity: Error,

@@ -71,6 +71,8 @@ var (
 			"Without the module, generate the controller's task definition with lictor task-definition -kind controller, " +
 			"register that, and start it with aws ecs run-task --cluster {quoted_cluster}",
 		Explains: preventsJoin,
+
+		Threshold: "None is expected if the cluster's node has the meta controller = \"none\"",
 	})
 )
 

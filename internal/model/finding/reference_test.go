@@ -1,6 +1,7 @@
 package finding
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -63,8 +64,9 @@ func TestReference_Findings(t *testing.T) {
 	var page refdoc.Page
 	page.Block("# Findings")
 	page.Block("The overview, `lictor doctor` and `lictor explain` report problems with these codes. In JSON a code is the field " +
-		"`Code`. Match it in scripts, since texts can change. An error is reported as a warning if it affects few calls. Words in upper " +
-		"case stand for the values of a finding. [Troubleshooting](../operate/troubleshooting.md) describes the tools.")
+		"`Code`. Match it in scripts, since texts can change. An error is reported as a warning if it affects " +
+		"[few calls](../operate/monitoring.md#what-counts). Words in upper case stand for the values of a finding, and its thresholds are " +
+		"in italics. [Troubleshooting](../operate/troubleshooting.md) describes the tools.")
 	links := []string{"[The commonest](#the-commonest)"}
 	for _, s := range sections {
 		links = append(links, "["+s.title+"]("+refdoc.Anchor(strings.ReplaceAll(s.title, ",", ""))+")")
@@ -77,6 +79,7 @@ func TestReference_Findings(t *testing.T) {
 		page.Block("## %s", s.title)
 		addTable(&page, rows[i], explained)
 	}
+	addCauses(&page)
 	refdoc.Check(t, "", "`internal/model/finding`", map[string]string{"findings.md": page.String()})
 }
 
@@ -109,7 +112,7 @@ func addTable(page *refdoc.Page, rows []*Definition, explained []Code) {
 		if slices.Contains(explained, d.Code) { // its heading is the anchor
 			name = "[" + refdoc.Code(string(d.Code)) + "](#" + string(d.Code) + ")"
 		}
-		page.Row(name, severityOf(d), markdown(d.Meaning()), remedyOf(d))
+		page.Row(name, severityOf(d), meaningOf(d), remedyOf(d))
 
 		if codes[d.Permission] == nil {
 			permissions = append(permissions, d.Permission)
@@ -125,11 +128,35 @@ func addTable(page *refdoc.Page, rows []*Definition, explained []Code) {
 	page.Block("%s", text)
 }
 
+// addCauses lists the values of Finding.Cause.
+func addCauses(page *refdoc.Page) {
+	codes := map[string][]string{}
+	for _, d := range Definitions() {
+		if d.Cause != "" {
+			codes[d.Cause] = append(codes[d.Cause], string(d.Code))
+		}
+	}
+
+	page.Block("## Causes")
+	page.Block("In JSON, the field `Cause` groups related codes. [openapi.json](openapi.json) describes the other fields.")
+	page.Table("cause", "codes")
+	for _, cause := range slices.Sorted(maps.Keys(codes)) {
+		page.Row(refdoc.Code(cause), refdoc.Code(codes[cause]...))
+	}
+}
+
 func severityOf(d *Definition) string {
 	if d.Delay > 0 {
 		return string(d.Severity) + " after " + d.Delay.String()
 	}
 	return string(d.Severity)
+}
+
+func meaningOf(d *Definition) string {
+	if d.Threshold == "" {
+		return markdown(d.Meaning())
+	}
+	return markdown(d.Meaning()) + ". *" + refdoc.Text(d.Threshold) + ".*"
 }
 
 func remedyOf(d *Definition) string {

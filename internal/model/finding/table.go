@@ -41,6 +41,10 @@ type Definition struct {
 	Headline, What, Remedy string
 	Command                string // its words are quoted for a shell
 
+	// Threshold is when the finding appears and ends, in sentences for the reference. A code that testdata/commonest.md explains has
+	// that there.
+	Threshold string
+
 	Permission Permission
 	Delay      time.Duration // see Finding.Delay
 	Symptom    bool          // the cause is probably elsewhere, so other findings come first
