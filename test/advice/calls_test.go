@@ -208,7 +208,9 @@ func (w *world) checkCalls() {
 		for _, c := range s.calls {
 			failure := ""
 			for _, from := range w.running(s) {
-				failure = cmp.Or(failure, w.failure(from, c))
+				if from.deployment.sidecar == nil || !slices.Contains(w.leftBehind, s.name) {
+					failure = cmp.Or(failure, w.failure(from, c))
+				}
 			}
 			w.judge(s.name, c, failure)
 		}

@@ -120,10 +120,16 @@ func (w *world) runLeave() (output string, exit int, disturbed bool) {
 	disturbed = w.requestsLeft <= 0 || w.noCapacity && strings.Contains(out.String(), "timeout after")
 	w.requestsLeft = math.MaxInt
 	w.noCapacity = false
+	if m := splitCycle.FindStringSubmatch(out.String()); m != nil {
+		w.leftBehind = append(w.leftBehind, strings.Split(m[1], ", ")...)
+	}
 	w.settle()
 	w.stopIfFailed()
 	return out.String(), exit, disturbed
 }
+
+// splitCycle matches the error of a command that has ended between the requests that release a cycle. Nothing can make them atomic.
+var splitCycle = regexp.MustCompile(`calls from the old tasks of (.*) can fail until`)
 
 var serviceLine = regexp.MustCompile(`^[~=] (\w+) +(\S+)`)
 

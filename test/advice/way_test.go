@@ -54,6 +54,7 @@ type operator struct {
 	refused    bool // by the plan, since the last run of the doctor
 	leaving    bool // ECS goes on while a command runs
 	leaveFlags string
+	leftBehind []string // the services whose old tasks an interrupted exit has named, since their calls can fail
 
 	action string // the last one
 	stop   string // the last obstacle

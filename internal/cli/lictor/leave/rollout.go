@@ -240,19 +240,31 @@ func (r *rollout) releaseTogether(ctx context.Context, wave []*service) error {
 	protected := filter(wave, func(s *service) bool { return !r.now && len(s.protection.own) > 0 && len(s.oldTasks) > 0 })
 	slices.SortStableFunc(protected, func(a, b *service) int { return cmp.Compare(b.drainTime, a.drainTime) })
 	began := time.Now()
-	for _, s := range protected {
-		if !backoff.For(ctx, protected[0].drainTime-s.drainTime-time.Since(began)) {
-			return ctx.Err()
+	for i, s := range protected {
+		err := r.releaseAfter(ctx, s, protected[0].drainTime-s.drainTime-time.Since(began))
+		if err != nil && len(protected) > 1 { // a request that has failed may have taken effect
+			return fmt.Errorf("%w\nHurry: calls from the old tasks of %s can fail until they are released too", err,
+				strings.Join(namesOf(protected[max(i, 1):]), ", "))
 		}
-		if err := r.account.readProtection(ctx, s, r.dir); err != nil { // a task may have begun a job meanwhile
+		if err != nil {
 			return err
-		}
-		if err := r.account.release(ctx, s); err != nil {
-			return fmt.Errorf("cannot release the old tasks of %s: %w", s.name, err)
 		}
 	}
 	if len(protected) > 0 {
 		r.logf("Released the old tasks of %s.", strings.Join(namesOf(protected), ", "))
+	}
+	return nil
+}
+
+func (r *rollout) releaseAfter(ctx context.Context, s *service, delay time.Duration) error {
+	if !backoff.For(ctx, delay) {
+		return ctx.Err()
+	}
+	if err := r.account.readProtection(ctx, s, r.dir); err != nil { // a task may have begun a job meanwhile
+		return err
+	}
+	if err := r.account.release(ctx, s); err != nil {
+		return fmt.Errorf("cannot release the old tasks of %s: %w", s.name, err)
 	}
 	return nil
 }
