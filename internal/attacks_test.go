@@ -18,11 +18,11 @@ var (
 	advisoryID = regexp.MustCompile(`^Test(CVE_\d+_\d+|SECVULN_\d+)`)
 )
 
-// docs/reference/attacks.md names tests that exist, has every advisory that a test is named for, and no
+// test/attacks.md names tests that exist, has every advisory that a test is named for, and no
 // row without a test or the reason why there is none.
 func TestAttacks_DocumentedTests(t *testing.T) {
 	tier.In(t, "ci:long")
-	page, err := os.ReadFile(filepath.Join("..", "docs", "reference", "attacks.md"))
+	page, err := os.ReadFile(filepath.Join("..", "test", "attacks.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

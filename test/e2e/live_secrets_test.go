@@ -30,7 +30,7 @@ import (
 
 var inRaft = []string{"raft/*", "raft/*/*", "raft/*/*/*"}
 
-// Paths below the data directory where each kind of secret is stored, as documented in docs/access/secrets.md.
+// Paths below the data directory where each kind of secret is stored, as documented in docs/access/review.md.
 var stored = map[string][]string{
 	"management token": append([]string{"checks/*"}, inRaft...), // a check was registered with the token
 	"created token":    inRaft,
@@ -374,7 +374,7 @@ func searchFiles(t *testing.T, v secretsByKind, dir string, stored map[string][]
 }
 
 // The test searches all files and responses of a server for all valid secrets. Secrets may exist only in the places
-// documented in docs/access/secrets.md, in files of one user.
+// documented in docs/access/review.md, in files of one user.
 func TestAttack_LiveSecretsAreWhereTheyAreStored(t *testing.T) {
 	tier.In(t, "ci:e2e")
 	b, v := newServerWithSecrets(t)

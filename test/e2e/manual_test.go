@@ -62,7 +62,7 @@ var notTyped = map[string]string{
 	"CHANGELOG.md: servers of 0.7.0":   "these tests have only the programs of the working tree",
 
 	"README.md: a clone, Go and some minutes":                  "TestDev_Scripts runs lictor dev as a binary, and .ci/run the tests",
-	"reference/attacks.md: a clone and Go":                     ".ci/run and .ci/release run these tests",
+	"test/attacks.md: a clone and Go":                          ".ci/run and .ci/release run these tests",
 	"test/faults/README.md: a clone, Go, and up to an hour":    ".ci/run and .ci/release run these jobs",
 	"operate/upgrades.md: AWS":                                 "the local AWS cannot run Terraform's modules",
 	"start/local.md: the AWS CLI and jq":                       "these tests have no AWS CLI; TestService_Scaled makes the same requests",

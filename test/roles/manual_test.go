@@ -18,7 +18,7 @@ import (
 )
 
 func readManual(t *testing.T) string {
-	text, err := os.ReadFile("../../docs/access/roles.md")
+	text, err := os.ReadFile("../../docs/access/people.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func namesAfter(t *testing.T, manual, start string) (names []string) {
 	t.Helper()
 	_, rest, found := strings.Cut(manual, start)
 	if !found {
-		t.Fatalf("roles.md lacks %q", start)
+		t.Fatalf("people.md lacks %q", start)
 	}
 	paragraph, _, _ := strings.Cut(rest, "\n\n")
 	for _, match := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(paragraph, -1) {
@@ -58,7 +58,7 @@ func TestManual_ConfigKeys(t *testing.T) {
 	denied := namesAfter(t, manual, "All other keys need an admin")
 	for _, key := range slices.Concat(allowed, denied) {
 		if !strings.HasSuffix(key, "*") && !slices.Contains(envoyconfig.Keys(), key) {
-			t.Errorf("roles.md names %s, which is no key", key)
+			t.Errorf("people.md names %s, which is no key", key)
 		}
 	}
 
@@ -68,7 +68,7 @@ func TestManual_ConfigKeys(t *testing.T) {
 			return name == key || wildcard && strings.HasPrefix(key, prefix)
 		}
 		if slices.Contains(allowed, key) == slices.ContainsFunc(denied, covers) {
-			t.Errorf("roles.md has to give %s to either the operator or the admin", key)
+			t.Errorf("people.md has to give %s to either the operator or the admin", key)
 		}
 		for role, want := range map[string]bool{viewer: false, operator: slices.Contains(allowed, key)} {
 			isStored := func(value string) bool {
@@ -92,7 +92,7 @@ func TestManual_KindsAndFields(t *testing.T) {
 	for _, kind := range configentry.Kinds() {
 		want := slices.Contains(allowed, string(kind))
 		if want == slices.Contains(denied, string(kind)) {
-			t.Errorf("roles.md has to give %s to either the operator or the admin", kind)
+			t.Errorf("people.md has to give %s to either the operator or the admin", kind)
 		}
 		name := map[configentry.Kind]string{"mesh": "mesh", "exported-services": "default"}[kind]
 		if name == "" {
@@ -109,12 +109,12 @@ func TestManual_KindsAndFields(t *testing.T) {
 	listed := namesAfter(t, manual, "| field | what it could do |")
 	for _, field := range configapi.PrivilegedFields { // TestOperator_PrivilegedFields writes them
 		if _, name, _ := strings.Cut(field, "."); !slices.Contains(listed, name) {
-			t.Errorf("roles.md lacks the field %s", field)
+			t.Errorf("people.md lacks the field %s", field)
 		}
 	}
 }
 
-// tableRequests has requests for each row of the manual's first table, by the start of the row. After "=>" is what a permitted response
+// tableRequests has requests for each row of the table of roles, by the start of the row. After "=>" is what a permitted response
 // contains, for lists that are filtered instead of denied.
 var tableRequests = map[string][]string{
 	"see services": {

@@ -48,7 +48,7 @@ func (s *Signers) CheckConstraints(ctx context.Context, signer ca.Signer, now ti
 		chain, err := verifyLeaf(leaf, signer.Root, now)
 		if err != nil {
 			return nil, fmt.Errorf("the CA cannot issue the certificates of %s: %w; use a CA whose constraints permit them "+
-				"(see docs/mesh/ca-providers.md)", kind.name, err)
+				"(see docs/mesh/certificates.md#constraints)", kind.name, err)
 		}
 		if slices.ContainsFunc(chain, constrainsHosts) {
 			warnings = []string{constraintsWarning}

@@ -1,5 +1,5 @@
 // Package taskrole decides which IAM roles may log in as which services: by the operator's list, by their tags, or by their path
-// (docs/ecs/roles.md). The aws-iam auth method applies the decision, and lictor doctor predicts it.
+// (docs/access/logins.md). The aws-iam auth method applies the decision, and lictor doctor predicts it.
 package taskrole
 
 import (

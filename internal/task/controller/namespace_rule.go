@@ -42,7 +42,7 @@ func (c *controller) warnOfNamespaceRule(ctx context.Context) {
 	// The rounds report an error of this read.
 	method, _ := aclsetup.ReadMethod(ctx, c.consul, api.ACLAuthMethod{Name: aclsetup.DefaultServiceMethod, Partition: c.partition})
 	if method != nil && len(method.NamespaceRules) == 0 {
-		c.Log.Warn("the auth method has no namespace rule, so tagged roles log in to the default namespace; see docs/ecs/roles.md",
+		c.Log.Warn("the auth method has no namespace rule, so tagged roles log in to the default namespace; see docs/access/logins.md",
 			"auth_method", method.Name)
 	}
 }

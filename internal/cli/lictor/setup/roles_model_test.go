@@ -80,7 +80,7 @@ func randomOwner(r *rand.Rand, roles []*modelRole, path string, accounts []strin
 	return o
 }
 
-// predict is docs/ecs/roles.md. It returns how a role is admitted and what its token grants, "" for a denied login.
+// predict is docs/access/logins.md. It returns how a role is admitted and what its token grants, "" for a denied login.
 func predict(owners []modelOwner, role *modelRole, namespace string, issuers bool) (way, want string) {
 	links := map[string][]string{}
 	var named, byTags, byPath bool
