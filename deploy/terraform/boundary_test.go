@@ -125,7 +125,7 @@ func TestBoundary_EveryCloudFormationRole(t *testing.T) {
 
 func TestBoundary_ManualHasAllActions(t *testing.T) {
 	tier.In(t, "ci:long")
-	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/reference/iam-permissions.md"))), "## Permissions boundary\n")
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/reference/iam-permissions.md"))), "## Roles\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	notLimited := []string{
 		"sts:AssumeRole", "sts:GetCallerIdentity", // by ECS; allowed for everybody

@@ -41,7 +41,7 @@ var networkFields = []field{
 	{key: "ports.https", flag: "https-port", kind: integer, def: "-1", into: func(c *conf) any { return &c.Ports.HTTPS },
 		note: "`Port` of the HTTPS API; -1 turns it off."},
 	{key: "ports.server", flag: "server-port", kind: integer, def: "8300", into: func(c *conf) any { return &c.Ports.Server },
-		note: "RPC `port` on which servers accept other servers and client agents."},
+		note: "RPC `port` on which servers accept other servers and client agents. All agents need the same value."},
 	{key: "ports.dns", flag: "dns-port", kind: integer, def: "8600", into: func(c *conf) any { return &c.Ports.DNS },
 		note: "`Port` of the DNS server; -1 turns it off."},
 	{key: "ports.grpc", flag: "grpc-port", kind: integer, def: "-1", into: func(c *conf) any { return &c.Ports.GRPC },
@@ -57,7 +57,9 @@ var networkFields = []field{
 	{key: "domain", flag: "domain", def: "consul.", into: func(c *conf) any { return &c.Domain },
 		note: "DNS `domain`, also used for the names in the servers' certificates."},
 	{key: "retry_join", address: anyList, flag: "retry-join", kind: list, into: func(c *conf) any { return &c.RetryJoin },
-		note: "`Address` to join, or provider=aws tag_key=… tag_value=… for cloud auto-join. Accepts go-sockaddr templates. " +
+		note: "`Address` to join, or provider=aws tag_key=… tag_value=… for cloud auto-join. That also accepts service=ecs " +
+			"for the tags of ECS tasks, region, endpoint, addr_type, ecs_cluster, ecs_family, access_key_id and secret_access_key. " +
+			"An address can be a go-sockaddr template. " +
 			"Addresses from flags are tried before those from files."},
 	{key: "rejoin_after_leave", flag: "rejoin", kind: boolean, def: "false", into: func(c *conf) any { return &c.RejoinAfterLeave },
 		note: "Rejoin the previous cluster members at startup, even after a graceful leave."},

@@ -9,7 +9,7 @@ var (
 			"Calls between running tasks continue; new tasks cannot start, and nothing can be changed",
 		Remedy: "restart at least {missing} of these servers with their existing data directories, " +
 			"or make them reachable at these addresses. " +
-			"If their data is lost, follow docs/operate/data.md#when-most-servers-are-lost-for-good",
+			"If their data is lost, follow docs/operate/runbooks.md#when-most-servers-are-lost-for-good",
 		Command: "consul operator raft list-peers -stale",
 
 		ExplainedBy: anywhere(ServerCertificateRejected),
@@ -78,7 +78,7 @@ var (
 		Headline: "Server {name} has different data",
 		What: "The data on server {name} differs from that on other servers (in {tables}). " +
 			"It cannot be repaired automatically, because no majority of servers has the same data",
-		Remedy:  "restore a snapshot taken from the server with the correct data (see docs/operate/data.md#servers-with-different-states)",
+		Remedy:  "restore a snapshot taken from the server with the correct data (see docs/operate/runbooks.md#servers-with-different-states)",
 		Command: "consul operator raft verify",
 	})
 	ServerDataRepaired = define(Definition{

@@ -312,7 +312,7 @@ var (
 	DataMayBeLost = defineLocal(Definition{
 		Code: "data-may-be-lost", Severity: Error, Precedes: true,
 		What: "{missing}. A task that needs it is running, so the servers may have lost their data",
-		Remedy: "if the servers have started empty, create nothing, and restore a snapshot (docs/operate/data.md#snapshots). " +
+		Remedy: "if the servers have started empty, create nothing, and restore a snapshot (docs/operate/runbooks.md#restore-a-snapshot). " +
 			"Otherwise {remedy}",
 		Explains: missingData,
 	})

@@ -38,7 +38,6 @@ module "%(label)s" {
 }
 """
 
-
 class Cluster(flow.Example):
     """The servers in a stack of their own. No cluster's name is part of another's."""
 
@@ -246,9 +245,9 @@ class Cluster(flow.Example):
             return ActionResult({"StackResources": listed})
 
         CloudFormationResponse.describe_stack_resources = described
-        find = flow.block("ecs/cloudformation.md", "retained()")
+        find = flow.block("operate/runbooks.md", "retained()")
         empty = flow.block("operate/runbooks.md", "list-object-versions")
-        delete = flow.block("ecs/cloudformation.md", "delete-bucket")
+        delete = flow.block("operate/runbooks.md", "delete-bucket")
         self.shell("STACK_ID=running", find, empty, delete)
         self.expect_data(data, "the deletion with a stack that exists")
         self.shell("STACK_ID=deleted", find, delete)
@@ -256,9 +255,7 @@ class Cluster(flow.Example):
         self.shell("STACK_ID=deleted", find, empty, delete)
         assert not self.data(), self.data()
 
-
 undeletable: set[str] = set()  # buckets
-
 
 def add_faults() -> None:
     """ECS refuses the servers of the cluster failed. S3 reports a denied DeleteObjects for each object, with the status 200."""
@@ -278,7 +275,6 @@ def add_faults() -> None:
     EC2ContainerServiceBackend.create_service = created
     S3Backend.delete_objects = deleted
 
-
 def main() -> None:
     add_faults()
     moto, endpoint = flow.start_moto()
@@ -287,7 +283,6 @@ def main() -> None:
         for done in [pool.submit(case, Cluster(directory, endpoint, case.__name__)) for case in cases]:
             done.result()
     moto.stop()
-
 
 if __name__ == "__main__":
     main()

@@ -21,7 +21,7 @@ import (
 // eventOverhead is what CloudWatch Logs adds to the size of each event, in bytes.
 const eventOverhead = 26
 
-// BenchmarkPrice measures what AWS bills by volume, for the price in docs/operate/managed-servers.md.
+// BenchmarkPrice measures what AWS bills by volume, for the price in README.md and docs/operate/managed-servers.md.
 // It needs a quiet machine: on a starved one, reconnections and changes of health fill the audit log.
 func BenchmarkPrice(b *testing.B) {
 	// This sink writes to the server's own log, so that one run has the audit log with and without the reports.

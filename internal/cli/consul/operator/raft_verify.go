@@ -17,7 +17,9 @@ func operatorRaftVerify() *command.Command {
 	return &command.Command{
 		Name: "verify", Short: "Check that all servers store the same data",
 		Long: "The leader compares hashes of the servers' data at one Raft index; it also does this every minute. A server that\n" +
-			"differs from the majority is repaired automatically. The exit code is 0 only if all servers were compared and match.",
+			"differs from the majority is repaired automatically. The exit code is 0 only if all servers were compared and match.\n\n" +
+			"A server is equal to the majority, or different and then repairing. It is inherited if an upgrade has caused the\n" +
+			"difference, and unknown if it is down, far behind or of a newer release. With conflict, no state has a majority.",
 		Flags: func(fs *flag.FlagSet) {
 			b.Server(fs)
 			b.FormatFlag(fs)

@@ -86,8 +86,11 @@ func snapshotAgent() *command.Command {
 	return &command.Command{
 		Name: "agent", Short: "Save snapshots periodically to a directory or to S3",
 		Long: "If several snapshot agents run, only the one that holds the lock saves. Each registers itself as a service, with a check " +
-			"that is " +
-			"critical while saving fails. Without -aws-s3-bucket, snapshots are written to -local-path.",
+			"that is critical while saving fails. Without -aws-s3-bucket, snapshots are written to -local-path. In a configuration file, " +
+			"backup_destinations can list several local_storage and aws_storage blocks; if one fails, the others still get the snapshot.\n\n" +
+			"The token needs acl:write, and write access to sessions, to the key of -lock-key and to the service of -service. S3 needs " +
+			"s3:PutObject, s3:AbortMultipartUpload, s3:DeleteObject and s3:ListBucket, and with a KMS key also kms:GenerateDataKey and " +
+			"kms:Decrypt. Object Lock works.",
 		Flags: func(fs *flag.FlagSet) {
 			flags = fs
 			b.Server(fs)

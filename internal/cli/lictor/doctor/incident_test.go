@@ -59,8 +59,8 @@ func TestDoctor_OutageHasNoOtherCause(t *testing.T) {
 	})
 	var lost attentionapi.Quorum
 	lost.Quorum, lost.Problem = clusterdiag.Quorum([]clusterdiag.ServerState{{Name: "s1", Address: "10.0.0.1:29509", Voter: true}})
-	if remedy := lost.Problem.Remedy; strings.Contains(remedy, "8300") || !strings.Contains(remedy, "data.md#") {
-		t.Errorf("the remedy without a quorum is %q, want no default port, and a section of data.md", remedy)
+	if remedy := lost.Problem.Remedy; strings.Contains(remedy, "8300") || !strings.Contains(remedy, "runbooks.md#") {
+		t.Errorf("the remedy without a quorum is %q, want no default port, and a section of runbooks.md", remedy)
 	}
 
 	for name, address := range map[string]string{
