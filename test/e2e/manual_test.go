@@ -43,7 +43,7 @@ var notTyped = map[string]string{
 
 	"ecs/cdk.md: a clone and npm":                              ".ci/manual types it",
 	"ecs/cdk.md: a clone, npm and pip":                         ".ci/manual types it",
-	"ecs/cloudformation.md: AWS":                               "moto cannot deploy the template; release:removed-servers types the deletion",
+	"ecs/cloudformation.md: AWS":                               "moto cannot deploy the template",
 	"ecs/pipeline.md: AWS":                                     "TestGuide_RunningServices in test/firstday types them",
 	"ecs/ecs.md: AWS":                                          "TestGuide in test/firstday types it",
 	"ecs/terraform.md: AWS":                                    "TestGuide_RunningServices in test/firstday types it",
