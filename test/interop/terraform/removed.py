@@ -38,6 +38,7 @@ module "%(label)s" {
 }
 """
 
+
 class Cluster(flow.Example):
     """The servers in a stack of their own. No cluster's name is part of another's."""
 
@@ -255,7 +256,9 @@ class Cluster(flow.Example):
         self.shell("STACK_ID=deleted", find, empty, delete)
         assert not self.data(), self.data()
 
+
 undeletable: set[str] = set()  # buckets
+
 
 def add_faults() -> None:
     """ECS refuses the servers of the cluster failed. S3 reports a denied DeleteObjects for each object, with the status 200."""
@@ -275,6 +278,7 @@ def add_faults() -> None:
     EC2ContainerServiceBackend.create_service = created
     S3Backend.delete_objects = deleted
 
+
 def main() -> None:
     add_faults()
     moto, endpoint = flow.start_moto()
@@ -283,6 +287,7 @@ def main() -> None:
         for done in [pool.submit(case, Cluster(directory, endpoint, case.__name__)) for case in cases]:
             done.result()
     moto.stop()
+
 
 if __name__ == "__main__":
     main()
