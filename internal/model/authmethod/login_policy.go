@@ -47,7 +47,10 @@ func (m *Method) LoginPolicy() (LoginPolicy, error) {
 		return t, errs.Errorf(errs.Invalid, "LeaseMetaKey is longer than %d bytes", maxLeaseMetaKey)
 	}
 	if c.MaxTokenLifetime == "" {
-		t.MaxTokenLifetime = lifetimeFactor * m.MaxTokenTTL
+		t.MaxTokenLifetime = m.MaxTokenTTL
+		if m.Type != TypeOIDC { // a renewal does not ask the provider, so it would keep the access of a person who has left
+			t.MaxTokenLifetime *= lifetimeFactor
+		}
 		return t, nil
 	}
 	var err error

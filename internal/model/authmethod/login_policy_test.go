@@ -8,6 +8,16 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
+// A provider's groups are read only at the login, so a renewal would keep the access of somebody who has left one.
+func TestLoginPolicy_NoRenewalForOIDC(t *testing.T) {
+	for lifetime, want := range map[string]time.Duration{"": 8 * time.Hour, "24h": 24 * time.Hour} {
+		m := Method{Type: TypeOIDC, MaxTokenTTL: 8 * time.Hour, Config: map[string]any{"MaxTokenLifetime": lifetime}}
+		if got, err := m.LoginPolicy(); err != nil || got.MaxTokenLifetime != want {
+			t.Errorf("with MaxTokenLifetime %q, tokens live for %v (%v), want %v", lifetime, got.MaxTokenLifetime, err, want)
+		}
+	}
+}
+
 func TestLoginPolicy(t *testing.T) {
 	for _, c := range []struct {
 		name   string
