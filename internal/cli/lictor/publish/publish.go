@@ -69,7 +69,7 @@ your own images, set the options that end in -image.
 With DIRECTORY, the command pushes images that are already built, and needs neither a clone nor Go.
 DIRECTORY holds consul.oci, consul-ecs.oci, consul-ecs-envoy.oci and lictor.oci. It comes from -output, from
 "make dist", or from unpacking lictor-images_VERSION.tar of a release, whose tag is VERSION. Images from
-"make dist" get the tag VERSION or -tag, even if other images already have that tag.`
+"make dist" get the tag VERSION or -tag.`
 
 // Command returns lictor publish.
 func Command() *command.Command {

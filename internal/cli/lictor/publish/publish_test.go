@@ -252,9 +252,9 @@ func TestPublish_Dist(t *testing.T) {
 
 	first := ecr.digest("consul:v1")
 	writeDist("second")
-	publish(t, 0, "Warning: the tag v1 is moved", "-tag=v1", dir)
-	if ecr.digest("consul:v1") == first {
-		t.Error("consul:v1 is unchanged, want it moved")
+	publish(t, 1, "the tag v1 is taken", "-tag=v1", dir)
+	if ecr.digest("consul:v1") != first {
+		t.Error("consul:v1 has moved to other images")
 	}
 
 	publish(t, 0, "Warning: -prefix mesh gives names such as meshconsul", "-prefix=mesh", dir)

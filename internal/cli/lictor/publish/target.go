@@ -83,13 +83,8 @@ func (t *target) publish(ctx context.Context, r *release, requested string, out 
 	tag := cmp.Or(requested, r.tag, version.Lictor)
 	other, err := t.otherImage(ctx, r, tag)
 	switch {
-	case err != nil && r.tag == "": // released versions pushed without reading
-		t.progress.warn(fmt.Sprintf("the tag may be moved: %v", err))
 	case err != nil:
 		return err
-	case other != "" && r.tag == "":
-		t.progress.warn(fmt.Sprintf("the tag %s is moved from %s, and tasks that start later may run other images than those that run. "+
-			"Use -tag, or lictor publish without a directory, which moves no tag", tag, other))
 	case other != "":
 		return fmt.Errorf("the tag %s is taken by %s, which tasks may run: choose another -tag", tag, other)
 	}
