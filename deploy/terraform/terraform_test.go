@@ -147,6 +147,30 @@ func TestGateways_StartTimeout(t *testing.T) {
 	}
 }
 
+// The module's load balancer adds no X-Forwarded-For, so a trusted hop would be the client itself.
+func TestGateways_TrustedHops(t *testing.T) {
+	tier.In(t, "ci:long")
+	const balanced = `, "load_balancer": {"vpc": "vpc-1", "subnets": ["subnet-1"], "clients": ["0.0.0.0/0"], "listeners": [{"port": 443}]}`
+	const targets = `, "target_groups": [{"target_group": "arn:1", "port": 80}]`
+	for variables, want := range map[string]any{
+		`"api-gateway"` + balanced:                         0.,
+		`"ingress-gateway"` + balanced:                     0.,
+		`"api-gateway"` + balanced + `, "trusted_hops": 1`: 1.,
+		`"api-gateway"` + balanced + targets:               nil,
+		`"api-gateway"` + targets:                          nil,
+		`"mesh-gateway"` + balanced:                        nil,
+	} {
+		locals := read(t, "gateway").locals("{" + secure + `, "family": "edge", "kind": ` + variables + "}")
+		c, err := ecsconfig.Parse([]byte(plain(t, locals["environment"]).([]any)[0].(map[string]any)["value"].(string)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Gateway.Proxy.Config["envoy_gateway_trusted_hops"]; fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("with %s the gateway trusts %v hops, want %v", variables, got, want)
+		}
+	}
+}
+
 // TestGateways_Configuration reads the configuration of a gateway as consul-ecs does.
 func TestGateways_Configuration(t *testing.T) {
 	tier.In(t, "ci:long")

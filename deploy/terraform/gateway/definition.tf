@@ -7,6 +7,10 @@ locals {
   listeners = var.load_balancer == null ? [] : [for l in var.load_balancer.listeners : { port = l.port, gateway_port = coalesce(l.gateway_port, l.port) }]
   ports     = distinct(concat([var.port], local.listeners[*].gateway_port, var.target_groups[*].port))
 
+  # A Network Load Balancer adds no X-Forwarded-For, so a trusted hop would be the client itself.
+  only_own_balancer = contains(["api-gateway", "ingress-gateway"], var.kind) && var.load_balancer != null && length(var.target_groups) == 0
+  trusted_hops      = var.trusted_hops == null && local.only_own_balancer ? 0 : var.trusted_hops
+
   # What is null is left out.
   config = { for key, value in {
     bootstrapDir  = "/consul"
@@ -17,6 +21,7 @@ locals {
       name       = local.service
       lanAddress = { port = var.port }
       wanAddress = local.wan
+      proxy      = local.trusted_hops == null ? null : { config = { envoy_gateway_trusted_hops = local.trusted_hops } }
       tags       = length(var.service_tags) > 0 ? var.service_tags : null
       meta       = length(var.service_meta) > 0 ? var.service_meta : null
       namespace  = local.partitions ? coalesce(var.namespace, "default") : null

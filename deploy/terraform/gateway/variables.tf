@@ -107,6 +107,17 @@ variable "target_groups" {
   default = []
 }
 
+variable "trusted_hops" {
+  description = "How many HTTP proxies, such as CloudFront, are in front of an API or ingress gateway. With load_balancer and without target_groups the default is 0. Otherwise envoy_gateway_trusted_hops of the proxy-defaults applies, or 1."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = can(regex("^[0-9]+$", coalesce(var.trusted_hops, 0)))
+    error_message = "trusted_hops must be a whole number, 0 or more."
+  }
+}
+
 variable "envoy_image" {
   description = "Container image with Envoy."
   type        = string
