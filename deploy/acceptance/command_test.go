@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -38,7 +39,7 @@ func command(args []string) int {
 	list := fs.Bool("list", false, "list the checks with their time and cost, and do nothing else")
 	leftover := fs.String("destroy", "", "remove what the run with the logs in `DIRECTORY` has left, and do nothing else")
 	fs.BoolVar(&a.imitation, "local", false, "skip the checks that need tasks, for an imitation of AWS that starts none")
-	fs.StringVar(&a.applied, "in", "", "check the example that is applied in `DIRECTORY`, and do not destroy it; this stops servers")
+	fs.StringVar(&a.applied, "in", "", "check the example that is applied in `DIRECTORY`, and do not destroy it")
 	_ = fs.Parse(args) // it exits after an error
 	selected, err := selectChecks(*names)
 	if fs.NArg() > 0 {
@@ -54,6 +55,10 @@ func command(args []string) int {
 		return exitWith(exitUsage, err)
 	}
 
+	if a.applied != "" && *names == "" {
+		selected = slices.DeleteFunc(selected, func(c *check) bool { return c.group.name == "servers" })
+		fmt.Println("The group servers is left out, since it stops your servers. To run it, pass -checks servers.")
+	}
 	r := &runner{account: a, checks: selected, out: os.Stdout}
 	switch {
 	case *list:

@@ -207,6 +207,16 @@ func TestDestroy_StopsAtWhatIsNotItsOwn(t *testing.T) {
 	}
 }
 
+// A team can keep the example's servers for its services.
+func TestApplied_ServersStopOnlyOnRequest(t *testing.T) {
+	for checks, want := range map[string]bool{"": false, "servers": true} {
+		out, _, code := newClone(t).run("-in", "deploy/terraform/example", "-list", "-checks", checks)
+		if got := strings.Contains(out, "\n  replacement "); code != 0 || got != want {
+			t.Errorf("SAFETY: -checks %q exits with %d and selects replacement: %t, want %t\n%s", checks, code, got, want, out)
+		}
+	}
+}
+
 func TestDestroy_RemovesOnlyItsOwn(t *testing.T) {
 	c := newClone(t)
 	c.env = append(c.env, "TF_DATA_DIR="+teamMarker, "TF_CLI_ARGS_destroy=-state="+teamMarker)
