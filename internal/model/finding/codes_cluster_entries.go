@@ -42,8 +42,9 @@ var (
 		Code: "audit-mode", Group: "settings", Severity: Warning, Permission: ReadEntry,
 		Headline: "{service} is in audit mode",
 		What:     "{service} is in audit mode: every caller without an exact denial is allowed.",
-		Remedy:   "Review the calls with 'consul intention suggest', then enforce the intentions.",
-		Command:  "consul intention enforce {service}",
+		Remedy: "During a move into the mesh, wait until 'lictor doctor -move' advises enforcing. " +
+			"Otherwise review the calls with 'consul intention suggest', then enforce the intentions.",
+		Command: "consul intention enforce {service}",
 	})
 )
 
