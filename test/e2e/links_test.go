@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,37 +17,55 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	target  = regexp.MustCompile(`<a id="([^"]+)">`)
 	dropped = regexp.MustCompile(`[^\p{L}\p{N}_ -]`) // characters that an anchor does not contain
+
+	// reference does not match COMMIT:docs/PAGE.md, which is in the manual of another release.
+	reference = regexp.MustCompile(`(?:^|[^:])(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 )
 
+// Links in Markdown lead to a file and its heading, and so do the references to the manual in messages, comments and templates.
 func TestManual_Links(t *testing.T) {
 	tier.In(t, "ci:e2e")
 	t.Parallel()
-	var pages []string
-	for _, pattern := range []string{"*.md", "*/*.md", "docs/*/*.md", "docs/*/*/*.md", "deploy/*/*.md"} {
-		found, err := filepath.Glob(filepath.Join("../..", pattern))
-		if err != nil {
-			t.Fatal(err)
+	const root = "../.."
+	references := 0
+	err := filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", ".terraform", "bin", "dist", "node_modules", "testrun"}, entry.Name()):
+			return fs.SkipDir // testrun has the manual of an imaginary project
+		case !entry.Type().IsRegular():
+			return nil
 		}
-		pages = append(pages, found...)
+		text := read(t, file)
+		if filepath.Ext(file) != ".md" {
+			for _, m := range reference.FindAllStringSubmatch(text, -1) {
+				references++
+				checkLink(t, file, filepath.Join(root, m[1]), m[2])
+			}
+		} else if !strings.Contains(file, "testdata") {
+			for _, m := range link.FindAllStringSubmatch(text, -1) {
+				switch path, anchor, _ := strings.Cut(m[1], "#"); {
+				case path == "":
+					checkLink(t, file, file, anchor)
+				case !strings.Contains(path, ":"):
+					checkLink(t, file, filepath.Join(filepath.Dir(file), path), anchor)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || references < 100 {
+		t.Errorf("found %d references to the manual: %v", references, err)
 	}
-	for _, page := range pages {
-		for _, m := range link.FindAllStringSubmatch(read(t, page), -1) {
-			path, anchor, _ := strings.Cut(m[1], "#")
-			if strings.Contains(path, "://") || strings.HasPrefix(path, "mailto:") {
-				continue
-			}
-			to := page
-			if path != "" {
-				to = filepath.Join(filepath.Dir(page), path)
-			}
-			if _, err := os.Stat(to); err != nil {
-				t.Errorf("%s leads to %s, which is not there", page, m[1])
-				continue
-			}
-			if anchor != "" && !slices.Contains(anchors(read(t, to)), anchor) {
-				t.Errorf("%s leads to %s, which has no such heading", page, m[1])
-			}
-		}
+}
+
+func checkLink(t *testing.T, from, to, anchor string) {
+	t.Helper()
+	if _, err := os.Stat(to); err != nil {
+		t.Errorf("%s leads to %s, which does not exist", from, to)
+	} else if anchor != "" && !slices.Contains(anchors(read(t, to)), anchor) {
+		t.Errorf("%s leads to %s, which has no heading %s", from, to, anchor)
 	}
 }
 

@@ -1,4 +1,4 @@
-# The root key of a new cluster's mesh CA: docs/mesh/ca-providers.md. Snapshots name it, so no variable replaces it.
+# The root key of a new cluster's mesh CA: docs/mesh/certificates.md#ca-providers. Snapshots name it, so no variable replaces it.
 resource "aws_kms_key" "mesh_ca" {
   #checkov:skip=CKV_AWS_7:KMS cannot rotate an asymmetric key. Another key is another root.
   description              = "Mesh CA of the Lictor cluster ${var.name}"

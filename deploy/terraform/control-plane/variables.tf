@@ -102,7 +102,7 @@ variable "trust_tags" {
 }
 
 variable "roles" {
-  description = "Task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. A change replaces the servers one at a time. See docs/ecs/roles.md."
+  description = "Task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. A change replaces the servers one at a time. See docs/access/logins.md#task-roles."
   type        = map(list(string))
   default     = {}
   nullable    = false
@@ -368,7 +368,7 @@ variable "secrets" {
 }
 
 variable "mesh_ca_arns" {
-  description = "ARNs of further KMS keys and Private CAs with which the servers may sign, such as the key of a restored snapshot's mesh CA. See docs/mesh/ca-providers.md."
+  description = "ARNs of further KMS keys and Private CAs with which the servers may sign, such as the key of a restored snapshot's mesh CA. See docs/mesh/certificates.md#ca-providers."
   type        = list(string)
   default     = []
   nullable    = false

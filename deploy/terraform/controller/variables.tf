@@ -74,7 +74,7 @@ variable "assign_public_ip" {
 }
 
 variable "roles" {
-  description = "With token_secret: task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. See docs/ecs/roles.md."
+  description = "With token_secret: task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. See docs/access/logins.md#task-roles."
   type        = map(list(string))
   default     = {}
   nullable    = false

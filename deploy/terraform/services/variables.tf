@@ -4,7 +4,7 @@ variable "mesh" {
 }
 
 variable "services_file" {
-  description = "Path of the mesh's services.yaml, which gives each service its name_ports and rollback, or null if the mesh has no such file. See docs/reference/services-file.md."
+  description = "Path of the mesh's services.yaml, which gives each service its name_ports and rollback, or null if the mesh has no such file. See docs/ecs/day-two.md#the-services-file."
   type        = string
 }
 

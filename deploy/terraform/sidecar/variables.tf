@@ -41,7 +41,7 @@ variable "service" {
 }
 
 variable "services_file" {
-  description = "Path of the mesh's services.yaml, which gives name_ports and rollback their defaults. The plan fails if the file lacks the service, or one that it calls. See docs/reference/services-file.md."
+  description = "Path of the mesh's services.yaml, which gives name_ports and rollback their defaults. The plan fails if the file lacks the service, or one that it calls. See docs/ecs/day-two.md#the-services-file."
   type        = string
   default     = null
 }

@@ -74,7 +74,7 @@ func TestReference_Settings(t *testing.T) {
 	index.Item("[The sidecar's variables](sidecar.md)")
 	index.Item("[A task's configuration](task.md), `CONSUL_ECS_CONFIG_JSON`, with its [service, proxy and gateway](task-service.md)")
 	index.Item("[The settings files](lictor.md) of `lictor setup` and `lictor task-definition`")
-	index.Item("[Proxy settings](../proxy-settings.md)")
+	index.Item("[Proxy settings](../../mesh/proxies.md#keys-of-config)")
 	pages["README.md"] = index.String()
 	refdoc.Check(t, "settings", "the tables in `internal/agent/config`", pages)
 }

@@ -15,7 +15,7 @@ import (
 // Central has the merged settings from config entries for the proxies of one service. The proxy's registration
 // overrides them.
 type Central struct {
-	Config           map[string]any // in the format of the proxy's Config (docs/reference/proxy-settings.md); may be nil
+	Config           map[string]any // in the format of the proxy's Config (docs/mesh/proxies.md#keys-of-config); may be nil
 	Mode             string
 	TransparentProxy configentry.TransparentProxy
 	MutualTLSMode    string
@@ -108,7 +108,7 @@ func set[V int | string | map[string]any](config *map[string]any, key string, va
 
 // CentralUpstream is the merged settings from config entries for an upstream.
 type CentralUpstream struct {
-	Config      map[string]any          // in the format of the upstream's Config (docs/reference/proxy-settings.md); may be nil
+	Config      map[string]any          // in the format of the upstream's Config (docs/mesh/proxies.md#keys-of-config); may be nil
 	MeshGateway configentry.MeshGateway // Mode "" uses the proxy's mode
 }
 

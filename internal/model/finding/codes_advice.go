@@ -105,7 +105,7 @@ var CPUSharesUneven = define(Definition{
 	Code: "cpu-shares-uneven", Group: adviceGroup, Severity: Warning, Permission: Local,
 	Headline: "The application and the mesh can starve each other of CPU time in {task}",
 	What:     "in {task}, {problem}",
-	Remedy:   "{remedy}; docs/reference/sidecar.md explains the CPU shares",
+	Remedy:   "{remedy}; docs/ecs/ecs.md#cpu-shares explains the CPU shares",
 })
 
 // NormalizationWeakened is a setting with which a request can bypass rules about paths. Writes and the security review report it.

@@ -44,7 +44,7 @@ var (
 		Headline: "{revision} of {name} was not judged",
 		What: "{revision} of {name} has rollback, but was not judged: {reason}. {failed} of its {calls} calls failed in a minute, " +
 			"compared with {earlier_failed} of {earlier_calls} in {previous}",
-		Remedy: "check the new revision yourself. docs/reference/deployments.md has what helps for each reason",
+		Remedy: "check the new revision yourself. docs/mesh/canary.md#why-a-deployment-is-not-judged has the remedies",
 
 		Threshold: "It appears after the trial, except for a first deployment, and ends 15 minutes after the deployment",
 	})

@@ -250,12 +250,12 @@ var (
 	DNSTokenUnknown = defineLocal(Definition{
 		Code: "dns-token-unknown", Severity: Warning,
 		What:   "the agent cannot answer DNS queries for {query}: its DNS token does not exist",
-		Remedy: "set acl.tokens.dns on the agent to an existing token: see docs/discovery/dns.md",
+		Remedy: "set acl.tokens.dns on the agent to an existing token: see docs/reference/consul-features.md#dns",
 	})
 	DNSTokenLacksPermission = defineLocal(Definition{
 		Code: "dns-token-lacks-permission", Severity: Warning,
 		What:   "the agent cannot answer DNS queries for {query}: its DNS token lacks {permission}",
-		Remedy: "set acl.tokens.dns on the agent to a token with this permission: see docs/discovery/dns.md",
+		Remedy: "set acl.tokens.dns on the agent to a token with this permission: see docs/reference/consul-features.md#dns",
 	})
 	AgentNotAlive = defineLocal(Definition{
 		Code: "agent-not-alive", Severity: Error,

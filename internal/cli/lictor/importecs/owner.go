@@ -26,7 +26,7 @@ func directoryOwner(opts options) (string, error) {
 	if _, err := os.Lstat(filepath.Join(mesh, servicesfile.Name)); err == nil {
 		return "", fmt.Errorf("%s has a %s, so the name table cannot be applied separately: import the other services into a new directory, "+
 			"with -only in place of -add. Then copy its entries into %[1]s, and at the switch add its Names there; "+
-			"see docs/reference/names.md#a-move-beside-servicesyaml", mesh, servicesfile.Name)
+			"see docs/start/from-service-connect.md#add-more-services", mesh, servicesfile.Name)
 	}
 	return lictor.ReadOwner(mesh)
 }
