@@ -17,11 +17,21 @@ import (
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
+// holdDir is set if a person holds the account. It then has the last release too, which the tests need not build.
+var holdDir = os.Getenv("LICTOR_TEST_HOLD")
+
+func TestMain(m *testing.M) {
+	var suite harness.Suite
+	if holdDir != "" {
+		suite.Commits = []string{programs.LastRelease}
+	}
+	suite.Main(m)
+}
 
 // account has the stack of testdata/shop, which is applied from shop on the admin's laptop. Customers call its load balancer.
 type account struct {
@@ -54,7 +64,7 @@ export -f lictor
 func newAccount(t *testing.T, report func(string, ...any)) *account {
 	terraform := installed.Tool(t, "terraform")
 	harness.Need(t, "socat", "curl", "aws", "git", "haproxy")
-	system := harness.New(t, harness.Config{WithoutMesh: true, SecurityGroups: true})
+	system := harness.New(t, harness.Config{WithoutMesh: true, SecurityGroups: true, LastRelease: holdDir != ""})
 	a := &account{System: system, laptop: system.Laptop("admin"), repository: commitWorkingTree(t), t: t}
 	a.laptop.Timeout = 20 * time.Minute
 	a.gateway = &gateway{
@@ -110,6 +120,9 @@ func commitWorkingTree(t *testing.T) string {
 	dir := t.TempDir()
 	output(t, `cd ../..; git init --quiet --bare `+dir+`; export GIT_DIR=`+dir+` GIT_WORK_TREE=$PWD
 		git add --all; git -c user.name=test -c user.email=test@example.com commit --quiet --message 'the working tree'`)
+	if holdDir != "" {
+		output(t, "git push --quiet --no-verify "+dir+" "+programs.LastRelease+":refs/heads/last-release")
+	}
 	return dir
 }
 
@@ -169,7 +182,7 @@ func (a *account) customers() string {
 // Without that variable it runs one command with the script, and ends.
 func TestHold(t *testing.T) {
 	tier.In(t, "release:first-day-demo") // first-day alone takes 20 minutes
-	dir := os.Getenv("LICTOR_TEST_HOLD")
+	dir := holdDir
 	unattended := dir == ""
 	if unattended {
 		dir = t.TempDir()

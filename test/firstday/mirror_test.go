@@ -16,11 +16,25 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/controlplane"
 )
 
 // publishedImage matches an image of lictor publish or of a release. The harness has the images under the names of the programs.
-var publishedImage = regexp.MustCompile(`(?:\d{12}\.dkr\.ecr\.|ghcr\.io/)[^"]*/(consul|consul-ecs|consul-ecs-envoy|lictor):[\w.-]+`)
+var publishedImage = regexp.MustCompile(`(?:\d{12}\.dkr\.ecr\.|ghcr\.io/)[^"]*/(consul|consul-ecs|consul-ecs-envoy|lictor)(:[\w.-]+)`)
+
+// localImage returns the harness's name for a match of publishedImage.
+func localImage(published string) string {
+	match := publishedImage.FindStringSubmatch(published)
+	name, tag := match[1], match[2]
+	if name == "consul" {
+		name = controlplane.Image
+	}
+	if holdDir != "" && tag == ":"+version.Oldest {
+		return name + tag
+	}
+	return name
+}
 
 func (g *gateway) mirrorBucket(r *http.Request) {
 	name := strings.Trim(r.URL.Path, "/")
@@ -107,7 +121,7 @@ func (g *gateway) mirrorJSON(ctx context.Context, c *call) error {
 			g.localIDs[field(c.response, "Arn")] = g.system.AWS.CreateSigningKey(awslocal.DemoAccount, controlplane.Region)
 		}
 	case ecsAPI + "RegisterTaskDefinition":
-		definition := strings.ReplaceAll(publishedImage.ReplaceAllString(string(c.body), "$1"), `"image":"consul"`, `"image":"lictor"`)
+		definition := publishedImage.ReplaceAllStringFunc(string(c.body), localImage)
 		response, err := g.localJSON(ctx, c.service, c.target, json.RawMessage(definition))
 		g.definitions[field(c.response, "taskDefinitionArn")] = field(response, "taskDefinitionArn")
 		return err

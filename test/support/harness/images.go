@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/installed"
@@ -43,7 +44,21 @@ func vpcOptions(t testing.TB, c Config) controlplane.Options {
 		maps.Copy(images, sidecarImages(t, c, upgradedPrefix+controlplane.SidecarImage, controlplane.TestedCommit()))
 		images[upgradedPrefix+controlplane.Image] = taskrun.Image{Path: []string{testedPrograms(t)}}
 	}
+	if c.LastRelease {
+		addLastRelease(t, c, images)
+	}
 	return o
+}
+
+func addLastRelease(t testing.TB, c Config, images map[string]taskrun.Image) {
+	t.Helper()
+	const tag = ":" + version.Oldest
+	for name, image := range sidecarImages(t, c, controlplane.SidecarImage, programs.LastRelease) {
+		images[name+tag] = image
+	}
+	dir := t.TempDir()
+	Must(t, controlplane.LinkPrograms(dir, program(t, "lictor", programs.LastRelease)))
+	images[controlplane.Image+tag] = taskrun.Image{Path: []string{dir}}
 }
 
 // sidecarImages returns the sidecar of a commit under a name, and its variant with Envoy.

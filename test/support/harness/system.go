@@ -30,6 +30,8 @@ type Config struct {
 	TaskCommit string
 	// Upgradable also builds the tested programs, for System.Upgrade from those of Commit.
 	Upgradable bool
+	// LastRelease adds our images with the tag of the last release, such as consul-ecs:0.7.0, which have its programs.
+	LastRelease bool
 	// WithoutMesh leaves out the servers and all sidecars, for the oracle of a test.
 	WithoutMesh bool
 	// Files are files and directories of this machine, by their path in the containers of applications and sidecars.
