@@ -251,7 +251,7 @@ func deploymentChecks() []*check {
 	}, {
 		name: "stack_rolls_back", run: stackRollsBack, needs: []feature{cloudFormation}, tasks: 2, minutes: 10,
 		assumption: "CloudFormation rolls its stack back after StopServiceDeployment",
-		source:     "docs/ecs/pipeline.md",
+		source:     "docs/mesh/canary.md",
 	}}
 }
 
