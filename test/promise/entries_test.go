@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -59,11 +60,15 @@ func review(subject string, differences []difference, entries []entry) (problems
 	return problems
 }
 
-// unreleased returns the section Unreleased of a changelog in one line, or "" if there is none.
-func unreleased(changelog string) string {
-	_, section, _ := strings.Cut(changelog, "\n## Unreleased")
-	section, _, _ = strings.Cut(section, "\n## ")
-	return strings.Join(strings.Fields(section), " ")
+// newerThan returns the sections of a changelog that precede that of a release, in one line. While the next release is prepared, its
+// heading has its version.
+func newerThan(release, changelog string) string {
+	before, _, found := strings.Cut(changelog, "\n## "+release+"\n")
+	if !found {
+		return ""
+	}
+	_, sections, _ := strings.Cut(before, "\n## ")
+	return strings.Join(strings.Fields(sections), " ")
 }
 
 func TestEntries_QuoteChangelog(t *testing.T) {
@@ -72,20 +77,22 @@ func TestEntries_QuoteChangelog(t *testing.T) {
 		if subjects[e.subject()] == nil && e.subject() != cdkSubject {
 			t.Errorf("%s: %q is no subject", entriesFile, e.subject())
 		}
-		if !strings.Contains(unreleased(readFile(t, workingTree.source(t, "CHANGELOG.md"))), e.words) {
-			t.Errorf("%s: the section Unreleased of CHANGELOG.md lacks %q", e.path, e.words)
+		if !strings.Contains(newerThan(version.Oldest, readFile(t, workingTree.source(t, "CHANGELOG.md"))), e.words) {
+			t.Errorf("%s: CHANGELOG.md lacks %q above the section %s", e.path, e.words, version.Oldest)
 		}
 	}
 }
 
-func TestUnreleased(t *testing.T) {
+func TestNewerThan(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	for changelog, want := range map[string]string{
-		"# Changelog\n\n## Unreleased\n\n### Breaks\n\nA flag\n  is removed.\n\n## 0.7.0\n\nOlder.\n": "### Breaks A flag is removed.",
-		"# Changelog\n\n## 0.7.0\n\nOlder.\n": "",
+		"# Changelog\n\n## Unreleased\n\nA flag\n  is removed.\n\n## 0.7.0\n\nOlder.\n": "Unreleased A flag is removed.",
+		"# Changelog\n\n## 0.8.0\n\nNew.\n\n## 0.7.0\n\nOlder.\n":                       "0.8.0 New.",
+		"# Changelog\n\n## 0.7.0\n\nOlder.\n":                                           "",
+		"# Changelog\n\n## 0.6.0\n\nOlder.\n":                                           "",
 	} {
-		if got := unreleased(changelog); got != want {
-			t.Errorf("unreleased(%q) = %q, want %q", changelog, got, want)
+		if got := newerThan("0.7.0", changelog); got != want {
+			t.Errorf("newerThan(%q) = %q, want %q", changelog, got, want)
 		}
 	}
 }
