@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -89,6 +90,15 @@ func TestNames_OwnPort(t *testing.T) {
 	}
 	if s.update(t.Context(), nil); s.hosts.Published("redis") {
 		t.Error("the own name is still published after its removal")
+	}
+}
+
+// With services.yaml, a task has only the ports of what it calls, and the table has the names of all services.
+func TestNames_WarnsOnlyOfAllowedCalls(t *testing.T) {
+	s, _ := testNameServer(t, "", testkit.FreePort(t))
+	s.update(t.Context(), []proxycfg.Name{{Name: "db", Port: 1}, {Name: "mail", Port: 1, Denied: configentry.Service{Name: "mail"}}})
+	if len(s.problems) != 1 || !strings.Contains(s.problems["db"], "name_ports") {
+		t.Errorf("the task warns of %v, want only the port of db", s.problems)
 	}
 }
 

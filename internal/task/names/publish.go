@@ -75,6 +75,7 @@ func (s *Server) openEntries(ctx context.Context, table []proxycfg.Name) (map[na
 			problems[n.Name] = "it is the task's own name, and keeps leading to its peers while it has Fallback or another address"
 		case n.Own:
 			open[key] = n // the application accepts the connections to every address
+		case n.Denied.Name != "" && !slices.Contains(s.config.Ports, n.Port): // the task has no use for this name
 		case portErr != nil:
 			problems[n.Name] = portErr.Error()
 		case s.heldBack[n.Name]: // another of its ports has the problem
