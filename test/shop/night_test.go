@@ -12,9 +12,9 @@ import (
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-// Each timeout costs a handshake, and a quarter of a core manages fewer than 200 a second. A stall has therefore failed 1,031 calls
-// against 853 without the mesh. The bound is the calls of two seconds, a little over twice that difference.
-var stallFailures = map[workload.Pair]int{{From: "web", To: "api"}: 400}
+// Each timeout costs a handshake, and a quarter of a core manages fewer than 200 a second, so the difference depends on the core's
+// speed. It was 320 to 567 calls on a machine where 0.7.0 had 780 to 2,653. The bound is the calls of five seconds, about twice the mean.
+var stallFailures = map[workload.Pair]int{{From: "web", To: "api"}: 1000}
 
 func TestNight(t *testing.T) {
 	tier.In(t, "ci:stories", "release:stories-night")
