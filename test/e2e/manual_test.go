@@ -68,13 +68,13 @@ var notTyped = map[string]string{
 	"start/local.md: the AWS CLI and jq":                       "these tests have no AWS CLI; TestService_Scaled makes the same requests",
 	"start/local.md: lictor dev -docker":                       "too slow for .ci/run; tests of the harness make such requests",
 	"start/install.md: a machine of its own":                   ".ci/install installs the same files, without sudo and systemd",
-	"start/install.md: a fork on GitHub":                       "they start a workflow on GitHub and download from there; .ci/install checks the files",
+	"start/install.md: a fork on GitHub":                       "they need GitHub; .ci/install checks the files",
 	"start/install.md: AWS":                                    "the local AWS has no ECR; the tests of publish have a fake one",
 	"start/install.md: a clone, Go and some minutes":           "it writes to the home directory; .ci/install runs go install from git",
 	"evaluate/performance.md: a clone, Go and a quiet machine": "measurements on a shared machine prove nothing",
 	"operate/monitoring.md: CloudWatch":                        "the local AWS sends no notifications",
 	"start/aws.md: AWS":                                        "TestGuide in test/firstday types them",
-	"start/aws-demo.md: AWS":                                   "TestDemo in test/firstday types them, and release:acceptance-terraform the last",
+	"start/aws-demo.md: AWS":                                   "TestDemo and release:acceptance-terraform type them",
 
 	"operate/troubleshooting.md: a running task whose container has lictor": "the local AWS has no execute-command",
 
