@@ -47,7 +47,7 @@ var agentFields = []field{
 		note: "Admin partition of a client agent. Servers are in the default partition."},
 	{key: "locality.region", into: func(c *conf) any { return &c.Locality.Region },
 		note: "Region of this node, such as us-east-1. Its services inherit it unless they set their own locality; " +
-			"see [locality.md](../mesh/routes.md#keep-calls-in-their-availability-zone)."},
+			"see [zones](../mesh/routes.md#keep-calls-in-their-availability-zone)."},
 	{key: "locality.zone", into: func(c *conf) any { return &c.Locality.Zone },
 		note: "Availability zone of this node, within locality.region."},
 	{key: "leave_on_terminate", reload: true, kind: boolean, defNote: "true on a client agent, false on a server",
@@ -68,7 +68,7 @@ var agentFields = []field{
 	{key: "ui_config.content_path", flag: "ui-content-path", def: "/ui/", check: checkUIPath, into: func(c *conf) any { return &c.UIPath },
 		note: "URL `path` at which the web UI is served. Path segments may contain letters, digits, - and _."},
 	{key: "ui_config.dashboard_url_templates", kind: table, check: checkDashboards, into: func(c *conf) any { return &c.UIDashboards },
-		note: "URL templates for the web UI's links to your dashboards, see [ui.md](../operate/troubleshooting.md#dashboards)."},
+		note: "URL templates for the web UI's links to your dashboards, see [dashboards](../operate/troubleshooting.md#dashboards)."},
 	{key: "auto_reload_config", flag: "auto-reload-config", kind: boolean, def: "false", into: func(c *conf) any { return &c.AutoReloadConfig },
 		note: "Reload when a configuration file, certificate or key changes. " +
 			"Changes to TLS verify_* settings and CA files still need `consul reload`."},
