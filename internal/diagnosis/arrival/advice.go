@@ -112,8 +112,28 @@ func (m *Move) DescribeRisk(a tasknames.Advice) string {
 		m.Source, m.Destination, m.Address.Port, change)
 }
 
-// Advise returns what gives a source an address for some targets, and its text. If that would cut another observed call, the advice is
-// nil, and the text names the call.
+// unreportedMoves is Moves for a source with a task that has not reported its calls, which may be to any name of a move.
+func (w *World) unreportedMoves(s *Source, settings *tasknames.Settings) (moves []Move) {
+	if report := w.reports[s.Service]; report != nil && report.Unreported == 0 {
+		return nil
+	}
+	for _, n := range s.Names.Table {
+		if !n.Fallback || s.LeadsTo(&n, s.Service) {
+			continue
+		}
+		at := AddressOf(n)
+		for _, task := range s.Tasks {
+			next := task.With(settings)
+			if o := w.Resolve(&next, at); o.name > w.lookUp(&task, at).name {
+				moves = append(moves, Move{Pair: Pair{s.Service, o.Called}, Outcome: o, Address: at})
+			}
+		}
+	}
+	return moves
+}
+
+// Advise returns what gives a source an address for some targets, and its text. If that would cut another observed call, or one that
+// is yet to be reported, the advice is nil, and the text names the call.
 func (w *World) Advise(source configentry.Service, targets []tasknames.Target) (*tasknames.Advice, string) {
 	s := w.Source(source)
 	targets = slices.DeleteFunc(slices.Clone(targets), func(t tasknames.Target) bool { return t.Service == source && s.CallsPeers() })
@@ -122,25 +142,39 @@ func (w *World) Advise(source configentry.Service, targets []tasknames.Target) (
 	}
 	advice := s.Advise(targets)
 
+	moves := w.failing(w.Moves(source, advice))
+	if i := slices.IndexFunc(moves, func(m Move) bool { return m.Cause == UnlistedPort }); i >= 0 {
+		return nil, moves[i].DescribeRisk(advice)
+	}
+	if cut := describeCuts(moves, source, targets); cut != "" {
+		return nil, "the missing name or name port would also take other observed calls into the mesh, where they would fail: " + cut
+	}
+	if cut := describeCuts(w.failing(w.unreportedMoves(s, advice.Settings)), source, targets); cut != "" {
+		return nil, fmt.Sprintf("a task of %s has not reported its calls yet, and the missing name port would make these fail: %s; "+
+			"ask again in a minute", source, cut)
+	}
+	return &advice, s.Describe(advice)
+}
+
+// failing returns the moves that fail, as far as the reader may know.
+func (w *World) failing(moves []Move) []Move {
+	return slices.DeleteFunc(moves, func(m Move) bool { return m.Path() != Fails || !w.ReadsPair(m.Pair) })
+}
+
+// describeCuts lists failing moves with their causes, apart from those of a source to its targets.
+func describeCuts(moves []Move, source configentry.Service, targets []tasknames.Target) string {
 	var cut []string
-	for _, m := range w.Moves(source, advice) {
-		isTarget := slices.ContainsFunc(targets, func(t tasknames.Target) bool { return m.Pair == Pair{source, t.Service} })
+	for _, m := range moves {
 		switch {
-		case m.Path() != Fails || !w.ReadsPair(m.Pair):
-		case m.Cause == UnlistedPort:
-			return nil, m.DescribeRisk(advice)
-		case isTarget:
+		case slices.ContainsFunc(targets, func(t tasknames.Target) bool { return m.Pair == Pair{source, t.Service} }):
 		case m.Cause == Denied:
 			cut = append(cut, fmt.Sprintf("%s => %s (denied)", m.Source, m.Destination))
 		default:
 			cut = append(cut, fmt.Sprintf("%s => %s (%s)", m.Source, m.Destination, m.Route.Problem.What))
 		}
 	}
-	if len(cut) > 0 {
-		const text = "the missing name or name port would also take other observed calls into the mesh, where they would fail: "
-		return nil, text + plural.List(slices.Compact(cut), maxNamedServices)
-	}
-	return &advice, s.Describe(advice)
+	slices.Sort(cut)
+	return plural.List(slices.Compact(cut), maxNamedServices)
 }
 
 // remedy is what lets the calls of a pair arrive.

@@ -134,6 +134,37 @@ func TestExplain_NameComesLast(t *testing.T) {
 	}
 }
 
+// During a move, a task that has only just got its sidecar may call any name on the old path.
+func TestExplain_NamePortWaitsForReports(t *testing.T) {
+	const advice, wait = "deploy web with name_ports = [80]", "ask again in a minute"
+	for _, tc := range []struct {
+		name, want      string
+		reports         []observed.Sockets
+		moving, allowed bool
+	}{
+		{name: "no report", moving: true, want: wait},
+		{name: "a task without a report", moving: true, reports: []observed.Sockets{{Service: service("web"), Unreported: 1}}, want: wait},
+		{name: "reported", moving: true, reports: []observed.Sockets{{Service: service("web")}}, want: advice},
+		{name: "the other name is allowed", moving: true, allowed: true, want: advice},
+		{name: "no move", want: advice},
+	} {
+		w := newProxied(t)
+		w.api.Sockets = func(context.Context) ([]observed.Sockets, error) { return tc.reports, nil }
+		w.runTask("web", newTaskSpec(9090))
+		w.runTask("api", newTaskSpec(80))
+		w.runTask("db", newTaskSpec(80))
+		w.setNames([]configentry.Name{{Name: "api", Port: 80, Service: "api"}, {Name: "db", Port: 80, Service: "db", Fallback: tc.moving}})
+		w.allow("api", "web")
+		if tc.allowed {
+			w.allow("db", "web")
+		}
+		x, err := w.explain(w.Root, "web", "api", "/", false)
+		if err != nil || !strings.Contains(x.Change, tc.want) || (x.Missing != nil) != (tc.want == advice) {
+			t.Errorf("%s: explain() advises %q, %+v, %v, want %q", tc.name, x.Change, x.Missing, err, tc.want)
+		}
+	}
+}
+
 func TestExplain_AddressWouldCutOtherCalls(t *testing.T) {
 	table := []configentry.Name{{Name: "api", Port: 80, Service: "api"}, {Name: "db", Port: 80, Service: "db"}}
 	for _, tc := range []struct {
