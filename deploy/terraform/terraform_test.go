@@ -276,6 +276,7 @@ func TestVariables_Validation(t *testing.T) {
 
 		"kind":          `"gateway"`,
 		"load_balancer": `{"vpc": "vpc-1", "subnets": [], "clients": [], "listeners": []}`,
+		"trusted_hops":  `-1`,
 
 		"extra_config": `"log_level = 1"`,
 

@@ -26,8 +26,8 @@ func TestCompare_ExtraFailures(t *testing.T) {
 	}{
 		{name: "as without the mesh", to: "api", failedDuring: 853},
 		{name: "as measured", to: "api", failedDuring: 1031},
-		{name: "at the bound", to: "api", failedDuring: 1253},
-		{name: "beyond the bound", to: "api", failedDuring: 1254, wantFailure: true},
+		{name: "at the bound", to: "api", failedDuring: 1853},
+		{name: "beyond the bound", to: "api", failedDuring: 1854, wantFailure: true},
 		{name: "after the episode", to: "api", failedDuring: 853, failedAfter: 1, wantFailure: true},
 		{name: "another pair", to: "cart", failedDuring: 1031, wantFailure: true},
 	} {
