@@ -89,12 +89,12 @@ func checkProxy(t *testing.T, s *harness.System, p page, reports, intruder *mach
 	newMachine(t, s, "unlisted", s.MeshGroup).want(t, "! "+step, "login denied")
 }
 
-// checkNoRoute runs the CI step where packets to the servers are dropped, and behind the tunnel.
+// checkNoRoute runs the CI step where packets to the servers are dropped, and as a person who lacks the machine's name.
 func checkNoRoute(t *testing.T, s *harness.System, p page) {
 	step := strings.Replace(p.commands(t, "lictor run"), "run", "run -timeout 5s", 1)
 	newMachine(t, s, "outside").want(t, "! "+step, "cannot reach the servers")
-	if result := s.Laptop("operator").Run(step); !strings.Contains(result.Stderr, "does not work inside lictor connect") {
-		t.Errorf("%s ends with %s\nwant an error about the tunnel", step, result)
+	if result := s.Laptop("operator").Run(step); !strings.Contains(result.Stderr, "your login may not call as reports") {
+		t.Errorf("%s ends with %s\nwant an error about call_as", step, result)
 	}
 }
 
