@@ -25,8 +25,11 @@ const (
 	applicationCloses = "application-closes"
 )
 
-// portsPerSecond is the rate at which closed connections use up Linux's 28,232 ports.
-const portsPerSecond = 470
+// The tasks under test have half of Linux's ports, since two slow cores manage too few TLS handshakes to use up all of them.
+const (
+	taskPorts      = 14100
+	portsPerSecond = taskPorts / 60 // at which closed connections use them up
+)
 
 // New connections use up no ports. The load lasts twice as long as a closed connection keeps one. A load with a TLS handshake for each
 // call needs both cores, so only the others run side by side.
@@ -66,15 +69,15 @@ func startConnectionLoads(t *testing.T, system *harness.System, p proxy, closer 
 	publish(t, system, []*target{called})
 	startClosingApp(t, system, harness.ServiceSpec{Name: called.name, Flags: p.flags()})
 
-	// Also without the mesh, a task that closes first has ports for only portsPerSecond connections to one address. A called Envoy
+	// Also without the mesh, a task that closes first has ports for only 470 connections a second to one address. A called Envoy
 	// leaves the first close of a TCP connection to its caller's proxy, which is a listed limit.
-	callers := make([]*harness.Task, 1)
+	callers, r := make([]*harness.Task, 1), round{upstreams: true, callerPorts: taskPorts}
 	if closer == callerCloses || p.envoy && !p.layer7 {
-		callers = make([]*harness.Task, 5)
+		callers, r.callerPorts = make([]*harness.Task, 5), 0
 	}
 	for i := range callers {
 		own := proxy{name: fmt.Sprint(called.name, i), envoy: p.envoy}
-		callers[i] = launchCaller(t, system, own, round{upstreams: true}, []*target{called})
+		callers[i] = launchCaller(t, system, own, r, []*target{called})
 	}
 	loads := []connectionLoad{{name: "the mesh", callers: callers, addr: fmt.Sprint("127.0.0.1:", firstUpstream), closer: closer}}
 	if !p.layer7 {
@@ -94,6 +97,7 @@ func startClosingApp(t *testing.T, system *harness.System, spec harness.ServiceS
 	spec.Port = appPort
 	spec.Command = placeholder
 	spec.EditDefinition = withTwoCores
+	spec.EditInput = withPorts(taskPorts)
 	task := system.Run(t, system.Register(t, spec))
 	go http.Serve(task.Listen(t, fmt.Sprint("0.0.0.0:", appPort)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/"+applicationCloses {
@@ -208,7 +212,7 @@ func (l connectionLoad) check(t *testing.T) {
 	if failed > 0 {
 		t.Errorf("%s: %d calls have failed, want none; the first is %v", l.name, failed, firstFailure)
 	}
-	// With a TLS handshake for each call, two cores barely manage the whole rate. It has to be one at which ports would run out.
+	// With a TLS handshake for each call, two cores may not manage the whole rate. It has to be one at which ports would run out.
 	if least := min(0.9*float64(rate), 1.1*portsPerSecond); reached < least {
 		t.Errorf("%s: the rate is %.0f a second, want at least %.0f", l.name, reached, least)
 	}

@@ -151,7 +151,20 @@ func launchCaller(t *testing.T, system *harness.System, p proxy, r round, target
 	if !r.limitCallers {
 		spec.EditDefinition = withTwoCores
 	}
+	if r.callerPorts > 0 {
+		spec.EditInput = withPorts(r.callerPorts)
+	}
 	return system.Run(t, system.Register(t, spec))
+}
+
+// withPorts limits the ports that Linux chooses for a task's connections.
+func withPorts(count int) func(definition map[string]any) {
+	const first = 40000
+	return func(definition map[string]any) {
+		definition["containerDefinitions"].([]map[string]any)[0]["systemControls"] = []map[string]string{
+			{"namespace": "net.ipv4.ip_local_port_range", "value": fmt.Sprint(first, " ", first+count)},
+		}
+	}
 }
 
 func withTwoCores(definition *ecs.RegisterTaskDefinitionInput) {

@@ -23,6 +23,7 @@ type round struct {
 	name                     string
 	limitCallers, limitTasks bool // to a quarter of a core
 	upstreams                bool // instead of names
+	callerPorts              int  // for their connections; 0 is all of Linux's
 	stages                   [][]shape
 }
 

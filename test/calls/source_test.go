@@ -44,11 +44,7 @@ func startSourceServices(t *testing.T, system *harness.System, prefix string) (a
 		s.setSource(t, "")
 		s.setAction(t, api.IntentionActionAllow)
 		spec := idleService(s.name, p, 1)
-		spec.EditInput = func(definition map[string]any) {
-			definition["containerDefinitions"].([]map[string]any)[0]["systemControls"] = []map[string]string{
-				{"namespace": "net.ipv4.ip_local_port_range", "value": fmt.Sprint(40000, " ", 40000+fewPorts)},
-			}
-		}
+		spec.EditInput = withPorts(fewPorts)
 		s.task = system.Run(t, system.Register(t, spec))
 		names = append(names, s.name)
 		all = append(all, s)
